@@ -1,7 +1,11 @@
 /*
- * Gives each mark a verdict, by the rules in undo_i.h. The trees tell whether a
- * file has changed. The events are needed only for what leaves no trace there:
- * a file that came and went, and others' changes between the selected ones.
+ * Decides which paths an undo restores. undo_i.h has the rules, and explains
+ * the terms: a "mark" is the record of one path, the "selected" changes are
+ * those to undo, and a path is "left" if it is listed instead of restored.
+ *
+ * Comparing trees in .rev shows whether a file has changed. The history's
+ * events are needed only for what the trees do not show: a file that came and
+ * went, and other changes between the selected ones.
  */
 #include <ctype.h>
 #include <dirent.h>
@@ -36,7 +40,10 @@ static bool is_inode(const struct mark *m, const struct source_file *file)
 	return m->now != NULL && m->now->ino == file->past_ino;
 }
 
-/* Returns whether the path has only files that expire, now and before. */
+/*
+ * Returns true if the path has a present or a wanted file, and each of those
+ * expires (undo_i.h, rule 5).
+ */
 static bool check_expiry(struct planner *p, const struct mark *m)
 {
 	if (m->now != NULL &&
@@ -65,9 +72,9 @@ static struct others others_of(const struct mark *m)
 
 /*
  * Returns whether only the selected changes have touched the path in the range.
- * The trees at the two ends of the range can then replace the trees right
- * before and after those changes, each of which would take a quorum read to
- * open.
+ * The caller can then read the trees at the two ends of the range, instead of
+ * those right before and after the changes. That saves time, because opening
+ * each further tree takes a quorum read.
  */
 static bool is_undisturbed(const struct undo *u, const struct mark *m)
 {
@@ -78,7 +85,7 @@ static bool is_undisturbed(const struct undo *u, const struct mark *m)
 	return others_of(m).during == 0;
 }
 
-/* Reads what the selected changes have left at the path. */
+/* Reads the path's file as it was right after the selected changes. */
 static int read_after(struct undo *u, const struct mark *m,
 		      struct source_file **out)
 {
@@ -87,7 +94,7 @@ static int read_after(struct undo *u, const struct mark *m,
 	return source_read_one(&u->planner->source, tree, m->path, out);
 }
 
-/* Sets m->now and m->wanted, also for the parents. */
+/* Sets m->now and, for a selected path, m->wanted. Loads its parents first. */
 static int load(struct undo *u, struct mark *m)
 {
 	struct planner *p = u->planner;
@@ -157,7 +164,10 @@ static struct source_name *name_of(struct planner *p, const struct mark *m,
 	return name;
 }
 
-/* Directories are exempt, because their mtime only reflects their entries. */
+/*
+ * Returns whether the present file has another mtime than `file`. Directories
+ * are exempt, because their mtime only reflects their entries.
+ */
 static bool has_other_time(const struct mark *m, const struct source_file *file)
 {
 	return file != NULL && m->now != NULL && !is_dir_now(m) &&
@@ -166,7 +176,10 @@ static bool has_other_time(const struct mark *m, const struct source_file *file)
 
 /* ---- Renames ---------------------------------------------------------- */
 
-/* Returns whether no other selected change involves this end of a rename. */
+/*
+ * Returns whether no other selected change involves this path of a rename, as
+ * rule 1 of undo_i.h requires.
+ */
 static bool is_on_its_own(const struct mark *m)
 {
 	for (const struct mark *dir = m->parent; dir != NULL;
@@ -180,7 +193,7 @@ static bool is_on_its_own(const struct mark *m)
 
 /*
  * Returns 1 if the rename's transaction has also set the file's attributes, as
- * an import does. The history may list that under another of its hard links.
+ * an import does. The history may list that change under another hard link.
  */
 static int has_unlisted_attrib(struct planner *p, const struct rename *r)
 {
@@ -205,7 +218,10 @@ static int has_unlisted_attrib(struct planner *p, const struct rename *r)
 	return rv != 0 ? rv : name->xattr_edits != NULL;
 }
 
-/* Applies rule 1 of undo_i.h. Gives both ends a verdict, or neither. */
+/*
+ * Plans to rename the file back, if rule 1 of undo_i.h allows that. Gives a
+ * verdict to both paths of the rename, or to neither.
+ */
 static int try_to_reverse(struct undo *u, const struct rename *r)
 {
 	struct planner *p = u->planner;
@@ -225,7 +241,7 @@ static int try_to_reverse(struct undo *u, const struct rename *r)
 	}
 	if (r->is_dir && is_inode(from, from->wanted)) {
 		from->verdict = to->verdict = VERDICT_DONE;
-		return 0; /* It has been renamed back already. */
+		return 0; /* The directory is back at its old path. */
 	}
 	if (from->now != NULL || !is_dir_now(from->parent)) {
 		return 0; /* The former name is not available. */
@@ -252,8 +268,9 @@ static int try_to_reverse(struct undo *u, const struct rename *r)
 }
 
 /*
- * Marks the entries of the other directory if the rename was an exchange. The
- * history lists an exchange as a rename and a creation: three events.
+ * If the rename was an exchange with a directory, marks that directory's
+ * entries as renamed too. The history lists an exchange as a rename and a
+ * creation, which are three events.
  */
 static int mark_exchanged(struct undo *u, const struct rename *r)
 {
@@ -316,7 +333,10 @@ static int equals(struct planner *p, const struct mark *m,
 	return rv == -ENODATA ? 0 : rv;
 }
 
-/* Returns 1 if the path is as the selected changes have left it. */
+/*
+ * Returns 1 if the path is still as the selected changes made it, and had no
+ * other change in the range after the first of them (undo_i.h, rule 3).
+ */
 static int is_untouched(struct undo *u, const struct mark *m)
 {
 	struct planner *p = u->planner;
@@ -332,8 +352,9 @@ static int is_untouched(struct undo *u, const struct mark *m)
 		return 1;
 	}
 	/*
-	 * The file's revision proves that the last selected change is also its
-	 * newest, unless a later rename brought another file.
+	 * If the file's revision is that of the last selected change, nothing
+	 * has changed it since. That holds unless a later rename has brought
+	 * another file to the path.
 	 */
 	if (now != NULL && !others.after && now->revision > m->before_last &&
 	    now->revision <= m->last) {
@@ -373,7 +394,10 @@ static bool is_gone_after_others(const struct planner *p, const struct mark *m)
 	if (m->was_removed) {
 		return others_of(m).during > m->before;
 	}
-	/* An interrupted undo may have moved it to the holding directory. */
+	/*
+	 * If a holding directory exists (plan.h, rule 4), an interrupted undo
+	 * may have moved the file there, and not others.
+	 */
 	return p->holding == NULL;
 }
 
@@ -382,9 +406,9 @@ static void leave(struct mark *m, const char *reason)
 	m->verdict = VERDICT_LEAVE;
 	m->reason = reason;
 	/*
-	 * The group is left too, unless this path is a directory that no file
-	 * was renamed to or from. A directory may stay while its former name is
-	 * restored.
+	 * Leave the path's whole group too (undo_i.h, rule 4a). A directory is
+	 * exempt, because it may stay while its former name is restored, unless
+	 * a file was renamed to or from its path.
 	 */
 	undo_group_of(m)->is_group_left |=
 		!is_dir_now(m) || m->had_file_renamed;
@@ -399,7 +423,10 @@ static int restore(struct planner *p, struct mark *m)
 {
 	int rv;
 
-	/* No transaction could compare its revision, and so protect a write. */
+	/*
+	 * A transaction cannot compare the revision of so deep a path. Without
+	 * that comparison, the undo could destroy a concurrent write.
+	 */
 	if (m->now != NULL && S_ISREG(m->now->attr.mode) &&
 	    depth_of(m) > TRANSACTION_DEPTH_MAX) {
 		leave(m, " (its path has more than 64 components)");
@@ -442,7 +469,10 @@ static bool is_swap_of_save(const struct undo *u, const struct mark *m)
 	return saved != NULL && !saved->was_removed;
 }
 
-/* Returns whether the selected changes made the path a link to another file. */
+/*
+ * Returns whether the selected changes replaced the path's file with a hard
+ * link to another file, as ln -f does.
+ */
 static bool is_merged(const struct mark *m)
 {
 	return m->wanted != NULL && m->now != NULL && m->now->links > 1 &&
@@ -461,10 +491,15 @@ static int compare_states(struct undo *u, struct mark *m)
 	}
 	if (may_restore && is_merged(m)) {
 		m->wanted->needs_new_inode = true;
-		return restore(p, m); /* The two files may be equal. */
+		/*
+		 * Skip equals(). The linked file may equal the wanted one, but
+		 * the two must still be separated again.
+		 */
+		return restore(p, m);
 	}
 	if (may_restore && has_other_time(m, m->wanted)) {
-		return restore(p, m); /* equals() would miss a touch(1). */
+		/* equals() ignores times, so it would miss a touch(1). */
+		return restore(p, m);
 	}
 	rv = equals(p, m, m->wanted);
 	if (rv < 0) {
@@ -473,8 +508,8 @@ static int compare_states(struct undo *u, struct mark *m)
 	if (rv > 0) {
 		m->verdict = VERDICT_DONE;
 		/*
-		 * If others removed or changed the file, it must not come back
-		 * under a former name.
+		 * If others removed or changed the file, leave its group, so
+		 * that the file does not come back under a former name.
 		 */
 		if (!may_restore && is_gone_after_others(p, m)) {
 			undo_group_of(m)->is_group_left = true;
@@ -496,7 +531,12 @@ static int judge(struct undo *u, struct mark *m)
 		return rv;
 	}
 	if (m->is_in_holding || (m->place == ABOVE_PATH && m->now != NULL)) {
-		return 0; /* The planner needs these as they are. */
+		/*
+		 * Give no verdict to the holding directory (plan.h, rule 4),
+		 * which the planner cleans up itself, or to an existing parent
+		 * of PATH, which must stay as it is.
+		 */
+		return 0;
 	}
 	if (m->has_long_paths) {
 		leave(m, " (it has paths above 4095 bytes)");
@@ -518,7 +558,10 @@ static int judge(struct undo *u, struct mark *m)
 
 #define NOT_EMPTY " (other files are in it)"
 
-/* Returns whether another name of the file would keep a selected change. */
+/*
+ * Returns whether another hard link of the file would still have a selected
+ * change after the undo (undo_i.h, rule 4b).
+ */
 static bool misses_links(struct planner *p, const struct mark *m)
 {
 	const struct old_file *now = m->now;
@@ -539,7 +582,10 @@ static bool misses_links(struct planner *p, const struct mark *m)
 	if (!is_same_file || now->links != m->wanted->past_links) {
 		return true;
 	}
-	/* Only a change in place reaches the other links. */
+	/*
+	 * The undo reaches the other links only if it restores the file in
+	 * place, without a new inode.
+	 */
 	name = name_of(p, m, m->wanted);
 	return !compare_may_overwrite(p, name) &&
 	       present_has_value(p, name, m->now, m->path) <= 0;
@@ -558,7 +604,10 @@ static bool will_be_dir(const struct mark *m)
 	const bool leads_to_path =
 		m->place == ABOVE_PATH || m->place == AT_PATH;
 
-	/* As in a revert, PATH and its parents return if a file needs them. */
+	/*
+	 * As in a revert, a missing PATH or parent of PATH is created again if
+	 * a restored file needs it.
+	 */
 	if (leads_to_path && m->now == NULL && !m->is_selected &&
 	    m->moved_to == NULL) {
 		return will_be_dir(m->parent);
@@ -567,8 +616,8 @@ static bool will_be_dir(const struct mark *m)
 }
 
 /*
- * Leaves a directory alone if it has an entry that is not selected, or that has
- * appeared since load().
+ * Leaves a directory that the undo would remove or replace, if it has an entry
+ * that is not selected or that has appeared since load().
  */
 static int check_entries(struct undo *u, struct mark *dir)
 {
@@ -603,8 +652,8 @@ static int check_entries(struct undo *u, struct mark *dir)
 }
 
 /*
- * Applies the parts of undo_i.h's rule 4 that read the mount. They need only
- * one pass.
+ * Applies the parts of rule 4 in undo_i.h that read the mount. Unlike settle(),
+ * this needs only one pass over the marks.
  */
 static int check_dependents(struct undo *u, struct mark *m)
 {
@@ -626,7 +675,10 @@ static int by_name(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
-/* Notes where the range may have put the contents of a file that is left. */
+/*
+ * Notes that the file at `m` is left, so that may_be_only_copy() protects the
+ * files into which the range may have copied its contents.
+ */
 static void protect_copies(struct undo *u, const struct mark *m)
 {
 	struct source_file *after;
@@ -668,8 +720,8 @@ static bool may_be_only_copy(const struct undo *u, const struct mark *m)
 }
 
 /*
- * Applies the rest of rule 4 in undo_i.h. Returns true if other marks need
- * another look.
+ * Applies the rest of rule 4 in undo_i.h to one mark. Returns true if it has
+ * changed anything, so that the caller must go through all marks again.
  */
 static bool settle(struct undo *u, struct mark *m)
 {
@@ -701,7 +753,10 @@ static bool settle(struct undo *u, struct mark *m)
 
 /* ---- The planner's input ---------------------------------------------- */
 
-/* A removed path is in the way if a file takes the place of a parent. */
+/*
+ * Returns how long a path that the undo removes can stay. It is in the way if a
+ * file will take the place of one of its parents.
+ */
 static enum stay stay_of(const struct mark *m)
 {
 	do {
@@ -711,8 +766,8 @@ static enum stay stay_of(const struct mark *m)
 }
 
 /*
- * Widens the path that the advice on undoing this command names, so that it
- * covers the change at `m`.
+ * After an undo, huffctl prints a command that reverses that undo. This cuts
+ * the path in that command back to a parent that also contains `m`.
  */
 static void widen_path(struct planner *p, const struct mark *m)
 {
@@ -738,7 +793,7 @@ static void list_left(struct planner *p, const struct mark *m)
 			    output_word(p->args->mount), m->before);
 	} else if (m->now == NULL && m->wanted != NULL && !wants_dir(m) &&
 		   !m->is_journal && stay_of(m) != STAY_IN_WAY) {
-		/* A revert of a missing file destroys nothing. */
+		/* The file is missing, so a revert destroys nothing. */
 		plan_suggest_revert(p, m->path, m->wanted);
 	}
 }
@@ -750,7 +805,7 @@ static int add_wanted(struct planner *p, const struct mark *m)
 	int rv = source_add(&p->source, m->path, m->wanted);
 	struct source_name *name = source_find(&p->source, m->path);
 
-	/* These keep their present time. */
+	/* A done path and an existing directory keep their present mtime. */
 	if (m->verdict == VERDICT_DONE || (wants_dir(m) && is_dir_now(m))) {
 		m->wanted->attr.mtime_ns = m->now->attr.mtime_ns;
 	}
@@ -766,8 +821,9 @@ static int add_wanted(struct planner *p, const struct mark *m)
 }
 
 /*
- * Warns, once, that a removed file returns without its last changes. The range
- * may hold the writes of a program that ran during an rm(1).
+ * Warns, once, that a removed file is restored without its last changes. That
+ * can surprise, because the range may include the writes of a program that ran
+ * during an rm(1).
  */
 static void warn_of_writes(struct undo *u, const struct mark *m)
 {
@@ -782,7 +838,11 @@ static void warn_of_writes(struct undo *u, const struct mark *m)
 		" returns without the changes that preceded its removal in this range; --removed keeps them");
 }
 
-/* The rules of commit.h can take an interrupted commit for a complete one. */
+/*
+ * Advises the user to check a database that returns without its journal,
+ * because the rules of commit.h can mistake an interrupted commit for a
+ * complete one.
+ */
 static void advise_check(struct planner *p, const struct mark *m)
 {
 	if (m->skips_journal) {
@@ -802,7 +862,11 @@ static int hand_over(struct undo *u, struct mark *m)
 		list_left(p, m);
 	}
 	if (m->verdict == VERDICT_DONE && had_links) {
-		return add_wanted(p, m); /* Other names may link to it. */
+		/*
+		 * The planner needs this file although it is done, because a
+		 * restored name may have to become a hard link to it.
+		 */
+		return add_wanted(p, m);
 	}
 	if (m->verdict != VERDICT_RESTORE) {
 		return 0;

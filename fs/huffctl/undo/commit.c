@@ -21,7 +21,7 @@ enum {
 	JOURNAL_OLD_PAGES = 16,
 	JOURNAL_HEADER_SIZE = 20,
 	JOURNAL_PAGE_SIZE = 24,
-	DATABASE_PAGE_SIZE = 16, /* In the upper half; 1 means PAGE_MAX. */
+	DATABASE_PAGE_SIZE = 16, /* In the upper 16 bits; 1 means PAGE_MAX. */
 	DATABASE_PAGES = 28,
 	DATABASE_FIRST_TRUNK = 32,
 	TRUNK_LEAVES_N = 4,
@@ -31,20 +31,22 @@ enum {
 enum { PAGE_MAX = 65536, PAGES_MAX = 1 << 22, WRITES_MAX = 32 };
 
 struct page {
-	uint64_t saved_at; /* Its offset in the journal, or 0. */
+	/* The offset of its old contents in the journal, or 0. */
+	uint64_t saved_at;
 	bool was_free;
 	bool is_free;
 };
 
 struct commit {
 	struct planner *planner;
-	const char *path;           /* Of the database. */
-	uint64_t only_writes_after; /* Its later revisions are all writes. */
+	const char *path; /* Of the database. */
+	/* After this revision, all changes of the database are writes. */
+	uint64_t only_writes_after;
 	int journal;
 	int database;
 	uint32_t page_size;
-	uint32_t pages_n;     /* Of the database's file. */
-	uint32_t old_pages_n; /* Before the transaction. */
+	uint32_t pages_n;     /* The pages in the database's file. */
+	uint32_t old_pages_n; /* The pages before the transaction. */
 	struct page *pages;   /* By number, from 1. */
 	bool is_unreadable;
 };
@@ -129,7 +131,10 @@ static bool page_differs(struct commit *c, int a, int b, uint64_t number)
 
 /* ---- The pages that the commit can write (commit.h, rule 3) -------------- */
 
-/* Returns true if the journal ends with synced records, as at a commit. */
+/*
+ * Notes which pages the journal has saved, and where. Returns true if the
+ * journal ends with synced records, as it does at a commit.
+ */
 static bool mark_saved(struct commit *c)
 {
 	const uint64_t size = read_size(c, c->journal);
@@ -158,7 +163,10 @@ static bool mark_saved(struct commit *c)
 	return false;
 }
 
-/* Returns a static buffer, with the page before or after the transaction. */
+/*
+ * Returns page `n` in a static buffer, as it was before the transaction if
+ * `is_old` is set, and otherwise as it was afterwards.
+ */
 static const uint8_t *read_page(struct commit *c, uint64_t n, bool is_old)
 {
 	static uint8_t page[PAGE_MAX];
@@ -173,7 +181,7 @@ static const uint8_t *read_page(struct commit *c, uint64_t n, bool is_old)
 	return page;
 }
 
-/* Follows the trunk pages of the free list. Returns false if it is broken. */
+/* Marks the pages on SQLite's free list. Returns false if that is broken. */
 static bool mark_free(struct commit *c, bool is_old)
 {
 	uint32_t trunk =
@@ -214,7 +222,10 @@ static uint32_t page_below(const struct commit *c, uint32_t n)
 	return 0;
 }
 
-/* Returns whether a page from `first` to `last` differs in `before`. */
+/*
+ * Returns whether `before` and the database differ in a page from `first` to
+ * `last` that the commit can write.
+ */
 static bool any_differs(struct commit *c, int before, uint32_t first,
 			uint32_t last)
 {
@@ -227,7 +238,11 @@ static bool any_differs(struct commit *c, int before, uint32_t first,
 	return false;
 }
 
-/* Pairs the writes with the pages, backwards, and moves c->database along. */
+/*
+ * Returns true if, for some n, the nth write from the end has reached the nth
+ * highest page (commit.h). Moves c->database back by one version for each
+ * write.
+ */
 static bool match_last_writes(struct commit *c, uint32_t last_page)
 {
 	uint32_t n = page_below(c, last_page + 1);
@@ -255,8 +270,9 @@ static bool match_last_writes(struct commit *c, uint32_t last_page)
 }
 
 /*
- * `has_outlived` says that the transaction went on after its journal was
- * removed. The journal may then lack some pages.
+ * Returns true if the commit is proven complete. `has_outlived` says that the
+ * transaction went on after its journal was removed, so that the journal may
+ * lack some pages.
  */
 static bool prove_complete(struct commit *c, bool has_outlived)
 {
@@ -267,7 +283,10 @@ static bool prove_complete(struct commit *c, bool has_outlived)
 	    c->page_size < SQLITE_PAGE_MIN || c->page_size > PAGE_MAX) {
 		return false;
 	}
-	/* After a VACUUM to another size, last_page counts other pages. */
+	/*
+	 * After a VACUUM to another page size, the page numbers of the journal
+	 * and the database do not match.
+	 */
 	if (c->page_size != read_database_page_size(c)) {
 		return false;
 	}

@@ -1,17 +1,18 @@
 /*
- * Tells how far the transaction of a removed SQLite journal has come. SQLite
- * removes the journal to end a commit, and rm(1) may do so in the middle of
- * one. The events are the same, but the database's earlier versions differ:
+ * Finds out whether an SQLite transaction had committed when its journal was
+ * removed. SQLite removes the journal to end a commit, but rm(1) may remove it
+ * in the middle of one. The history has the same events for both, so this
+ * module examines the database's earlier versions, and relies on these rules:
  *
- * 1. A commit that ends with that removal writes the first page first, after
- *    its last write to the journal. Only a commit changes that page.
- * 2. It goes on in ascending order, with one write for each page.
+ * 1. A commit that ends by removing the journal writes page 1 first, after its
+ *    last write to the journal. Only a commit changes that page.
+ * 2. The commit writes its pages in ascending order, with one write for each.
  * 3. It can write only the pages that the journal has saved, and those that
  *    were free or absent. It need not write a page that ends up free.
  *
- * So the commit is complete if its last write has reached the highest of those
- * pages that is in use. A write may leave a page as it was, so it also suffices
- * that the nth write from the end has reached the nth highest page.
+ * So the commit is complete if its last write has reached the highest page of
+ * rule 3 that is in use. A write may leave a page as it was, so it also
+ * suffices that the nth write from the end has reached the nth highest page.
  */
 #pragma once
 
@@ -19,14 +20,14 @@
 
 enum commit_state {
 	COMMIT_NOT_BEGUN,
-	COMMIT_UNPROVEN, /* It has begun, and may be complete. */
+	COMMIT_UNPROVEN, /* The commit has begun, and may be complete. */
 	COMMIT_COMPLETE,
-	COMMIT_UNREADABLE, /* It is unknown whether it has begun. */
+	COMMIT_UNREADABLE, /* It is unknown whether the commit has begun. */
 };
 
 /*
- * Judges the database as it is in `tree`, which is not before the journal's
- * last tree. Leaves errors to probe.h.
+ * Judges the commit by the database as it is in `tree`. That must not be older
+ * than the last tree that has the journal. Notes read errors in probe.h.
  */
 enum commit_state commit_judge(struct planner *p, const struct mark *journal,
 			       const struct mark *database, uint64_t tree);

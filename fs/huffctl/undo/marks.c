@@ -1,4 +1,8 @@
-/* Notes at each path who has changed it, and when; see undo_i.h. */
+/*
+ * Reads the history for an undo, and records in a "mark" for each path who has
+ * changed it, and when. The changes to undo are "selected", and the rest are
+ * "others". undo_i.h has the rules and the remaining terms.
+ */
 #include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -15,14 +19,14 @@
 #include "store/base/check.h"
 #include "store/format/command.h"
 
-/* What the user is told about the range. */
+/* What the history shows about the whole range, for messages to the user. */
 struct survey {
 	char authors[256];
 	unsigned selected_authors;
 	uint64_t unlisted; /* Events that the history has dropped. */
 };
 
-/* `top` is PATH. The root is always at or above it. */
+/* Returns where `m` lies relative to `top`, which is the command's PATH. */
 static enum place place_of(const struct mark *m, const char *top)
 {
 	if (m->parent == NULL) {
@@ -31,14 +35,17 @@ static enum place place_of(const struct mark *m, const char *top)
 	if (path_is_within(top, m->path)) {
 		return strcmp(top, m->path) == 0 ? AT_PATH : ABOVE_PATH;
 	}
-	/* A temporary file of huffctl belongs to the path that it goes to. */
+	/*
+	 * huffctl's temporary files are in the root only on the way to their
+	 * final path, so count them as part of PATH.
+	 */
 	if (path_is_within(m->path, top) || plan_is_temporary(m->path)) {
 		return BELOW_PATH;
 	}
 	return OUTSIDE_PATH;
 }
 
-/* Finds or adds the first `len` bytes of a path. */
+/* Finds or adds the mark for the first `len` bytes of `path`. */
 static struct mark *intern(struct undo *u, const char *path, size_t len)
 {
 	const char *slash = memrchr(path, '/', len);
@@ -98,8 +105,9 @@ static void select_path(struct mark *m, uint64_t before, uint64_t revision,
 }
 
 /*
- * If `m` is an SQLite journal, selects its database too, and joins their
- * groups. A journal must not return to a database that has changed since.
+ * If `m` is an SQLite journal, selects its database too, and puts both into one
+ * group (undo_i.h, rule 4a). The undo must not restore a journal beside a
+ * database that has changed since.
  */
 static void select_database(struct undo *u, struct mark *m, uint64_t before,
 			    uint64_t revision)
@@ -139,7 +147,7 @@ static bool select_removal(const struct change *c, struct mark *m)
 	return true;
 }
 
-/* Returns false if --removed excludes the change. */
+/* Notes `c` as a selected change. Returns false if --removed excludes it. */
 static bool select_change(struct undo *u, const struct change *c)
 {
 	struct mark *m = mark_of(u, c->path);
@@ -151,7 +159,10 @@ static bool select_change(struct undo *u, const struct change *c)
 	if (c->from == NULL) {
 		select_path(m, c->before, c->revision, c->op == EVENT_DELETE);
 		m->had_creation |= c->op == EVENT_CREATE;
-		/* The history lists a too long path as a change of a parent. */
+		/*
+		 * For a path that is too long, the history lists a modification
+		 * of a parent directory instead.
+		 */
 		m->has_long_paths |= c->type == 'd' && c->op == EVENT_MODIFY;
 		if (c->type == 'f') {
 			select_database(u, m, c->before, c->revision);
@@ -164,7 +175,11 @@ static bool select_change(struct undo *u, const struct change *c)
 			     .before = c->before,
 			     .revision = c->revision,
 			     .is_dir = c->type == 'd'};
-	/* The save began earlier, when its new file may not have existed. */
+	/*
+	 * For an editor's save, c->before is the tree before the whole save,
+	 * where the renamed file may not exist yet. So give the rename the tree
+	 * right before its own events.
+	 */
 	if (c->is_save) {
 		select_path(m, c->before, c->revision, false);
 		r->before = c->revision - RENAME_EVENTS;
@@ -185,7 +200,10 @@ static bool may_be_database(struct undo *u, uint64_t tree, const char *path)
 	return st.st_size % SQLITE_PAGE_MIN == 0;
 }
 
-/* Returns whether the range goes on to use another journal, or a WAL. */
+/*
+ * Returns whether the range changes the database's journal or WAL again after
+ * this removal of the journal.
+ */
 static bool has_successor(const struct undo *u, const struct mark *journal,
 			  const struct mark *database)
 {
@@ -215,7 +233,10 @@ static enum commit_state judge_journal(struct undo *u, const struct mark *m,
 	if (!was_written_later) {
 		return state;
 	}
-	/* The transaction has gone on without its journal. */
+	/*
+	 * The database was written after the journal's removal, so judge it
+	 * again as it was right before its own removal.
+	 */
 	return commit_judge(u->planner, m, database, database->before) ==
 			       COMMIT_COMPLETE
 		       ? COMMIT_COMPLETE
@@ -223,8 +244,9 @@ static enum commit_state judge_journal(struct undo *u, const struct mark *m,
 }
 
 /*
- * Ties a removed journal to its database. While SQLite writes, it removes the
- * journal itself at each commit, and the WAL when it closes the database.
+ * For --removed, decides whether a removed journal returns with its database.
+ * The removal may be routine: SQLite itself removes the journal at each commit,
+ * and the WAL when it closes the database.
  */
 static void pair_journal(struct undo *u, struct mark *m)
 {
@@ -252,7 +274,10 @@ static void pair_journal(struct undo *u, struct mark *m)
 	 */
 	m->may_be_commit = state == COMMIT_UNPROVEN ||
 			   (state == COMMIT_UNREADABLE && written != 0);
-	/* To return alone, the database needs a tree without the journal. */
+	/*
+	 * If the journal does not return, the database needs a tree without it.
+	 * Take the one right before the database's own removal.
+	 */
 	if ((state == COMMIT_COMPLETE || m->may_be_commit) &&
 	    database->sqlite_tree == 0) {
 		database->sqlite_tree = database->before;
@@ -269,7 +294,7 @@ static void pair_journal(struct undo *u, struct mark *m)
 		m->sqlite_tree = MIN(m->before, database->before);
 		database->sqlite_tree = m->sqlite_tree;
 		join(database, m);
-	} else { /* Both are left if the database has changed since. */
+	} else { /* Both paths are left if the database has changed since. */
 		select_database(u, m, m->before, m->last);
 	}
 }
@@ -372,7 +397,10 @@ static void note_author(struct undo *u, struct survey *s,
 	}
 }
 
-/* Returns whether the range goes on to change what is at the path. */
+/*
+ * Returns whether a newer change in the range affects the path. The history is
+ * read newest first, so the marks know only newer changes at this point.
+ */
 static bool has_newer_change(const struct mark *m)
 {
 	bool has_any = m->is_selected || m->of_path.during != 0;
@@ -384,13 +412,14 @@ static bool has_newer_change(const struct mark *m)
 }
 
 /*
- * Returns whether the transaction changes the path again, and so may remove the
- * link under which this change is listed.
+ * Returns whether the transaction of `c` changes the path again. It may then
+ * remove the hard link under which the history lists `c`.
  */
 static bool may_lose_link(const struct change *c, const struct mark *m)
 {
 	if (c->first <= c->before) {
-		return false; /* A temporary file has replaced the link. */
+		/* `c` has renamed a temporary file over the link. */
+		return false;
 	}
 	if (c->ends_rename) {
 		return false; /* The file is judged under its new name. */
@@ -399,9 +428,9 @@ static bool may_lose_link(const struct change *c, const struct mark *m)
 }
 
 /*
- * The history names only one link of a file that has changed in place. Returns
- * the inode of such a file, once for a series of consecutive changes, or else
- * 0.
+ * If `c` has changed a file with several hard links in place, returns its
+ * inode, because the history names only one of the links. Returns 0 otherwise,
+ * and for the older changes in a consecutive series.
  */
 static uint64_t find_linked(struct undo *u, const struct change *c,
 			    struct mark *m)
@@ -414,12 +443,19 @@ static uint64_t find_linked(struct undo *u, const struct change *c,
 		has_newer_change(m) ? c->revision : u->request->last;
 	uint64_t ino;
 
-	/* A single event cannot have replaced the file. */
+	/*
+	 * If `c` is a single event, it cannot have replaced the file. The
+	 * path's next older change then has the same inode, and needs no
+	 * lookup.
+	 */
 	m->knows_links = is_in_place && c->first == c->last;
 	if (!is_in_place || is_known) {
 		return 0;
 	}
-	/* --removed must know whether the write has reached a removed link. */
+	/*
+	 * With --removed, first look for links in the tree before the range.
+	 * The write may have reached a link that the range then removed.
+	 */
 	if (u->planner->args->removed &&
 	    (ino = source_linked_inode(source, source->tree, c->path)) != 0) {
 		return ino;
@@ -443,7 +479,8 @@ static void note_links(struct undo *u, const struct change *c, struct mark *m)
 		return;
 	}
 	if (u->planner->args->removed) {
-		u->has_unlisted_changes = true; /* No write is selected. */
+		/* With --removed, no write is a selected change. */
+		u->has_unlisted_changes = true;
 		return;
 	}
 	if (is_by_author(u, c) && !c->is_hidden) {
@@ -453,7 +490,10 @@ static void note_links(struct undo *u, const struct change *c, struct mark *m)
 		return;
 	}
 	u->has_unlisted_changes = true;
-	/* Only a search of all of PATH could show that no link is there. */
+	/*
+	 * The change is outside PATH, but the file may have a hard link inside.
+	 * Only a search of all of PATH could rule that out, so list the file.
+	 */
 	if (is_by_author(u, c)) {
 		plan_leave(
 			u->planner, c->path,
@@ -461,7 +501,10 @@ static void note_links(struct undo *u, const struct change *c, struct mark *m)
 	}
 }
 
-/* A hidden change is a step of a visible one, or lies outside PATH. */
+/*
+ * Records `c` in the marks, as a selected change or as another one. A hidden
+ * change is a step of a visible one, or lies outside PATH.
+ */
 static void note_change(struct undo *u, struct survey *s,
 			const struct change *c)
 {
@@ -482,7 +525,12 @@ static void note_change(struct undo *u, struct survey *s,
 			return;
 		}
 	} else if (c->is_hidden || mark_of(u, c->path)->is_in_holding) {
-		return; /* A file is held if this undo was interrupted. */
+		/*
+		 * After the range, ignore hidden changes. Also ignore those in
+		 * the holding directory (plan.h, rule 4), which an interrupted
+		 * run of this undo uses.
+		 */
+		return;
 	}
 	note_other(u, c, c->path);
 	if (c->from != NULL) {
@@ -496,7 +544,8 @@ static int read_history(struct undo *u, struct survey *s)
 	const uint64_t start = u->request->plan.tree;
 	const char *file = changes_file(&p->report);
 	const time_t start_time = time(NULL);
-	uint64_t expected = u->request->last; /* The next, without a gap. */
+	/* The next older change has this revision, unless there is a gap. */
+	uint64_t expected = u->request->last;
 	struct changes changes;
 	struct change *c;
 	int rv = changes_open(&changes, p->args->mount, file, p->args->path);

@@ -15,7 +15,7 @@
 #include "fs/huffctl/plan/apply.h"
 #include "fs/huffctl/progress.h"
 
-/* Leaves a note in call->err. */
+/* If PATH is a symbolic link, returns 1 and puts a note into call->err. */
 static int64_t describe_link(struct mount_call *call)
 {
 	const struct arguments *args = call->ctx;
@@ -114,7 +114,7 @@ static void apply(const struct plan_request *request, struct plan *plan)
 	if (rv == -EINTR || (rv != 0 && applied.has_changed)) {
 		hold_leave();
 	}
-	/* Advise also after an error, which may leave a part applied. */
+	/* Say how to undo even after an error: a part may be applied. */
 	if (applied.has_changed && plan->no_undo[0] == '\0') {
 		advice_undo(request, plan, &applied);
 	}

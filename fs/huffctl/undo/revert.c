@@ -1,4 +1,4 @@
-/* The command revert: import --delete from .rev, after a question. */
+/* The command revert: like import --delete from .rev, but it asks first. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/xattr.h>
@@ -13,7 +13,7 @@
 #include "store/base/thread.h"
 #include "store/base/timestamp.h"
 
-/* Returns 0 if the daemon does not know the time. */
+/* Returns the time of request->tree, or 0 if the daemon does not know it. */
 static int64_t read_time(struct mount_call *call)
 {
 	const struct plan_request *request = call->ctx;
@@ -46,8 +46,9 @@ static void show_totals(const struct plan_request *request,
 }
 
 /*
- * Notes if --to names a whole second in which the tree changed. huffctl log
- * rounds times down, so a listed time precedes its change.
+ * Tells the user if --to names a whole second in which the tree changed.
+ * huffctl log rounds times down, so a revert to a time that it lists also
+ * discards the change on that line.
  */
 static void explain_second(const struct plan_request *request, struct past to)
 {
@@ -66,7 +67,7 @@ static void explain_second(const struct plan_request *request, struct past to)
 	}
 }
 
-/* Counts the bursts that the revert discards, up to two. */
+/* Counts the bursts (history/bursts.h) that the revert discards, up to two. */
 static int64_t count_bursts(struct mount_call *call)
 {
 	const struct plan_request *request = call->ctx;

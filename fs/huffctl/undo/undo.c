@@ -33,7 +33,7 @@ static uint64_t take_number(const char **text)
 	return number;
 }
 
-/* Sets the request's tree and revisions, if the node has the range. */
+/* Parses RANGE into the request. Exits unless the history has that range. */
 static void parse_range(struct undo_request *r, const struct report *report)
 {
 	const struct arguments *args = r->plan.args;
@@ -67,7 +67,10 @@ static void parse_range(struct undo_request *r, const struct report *report)
 			(struct past){.value = MAX((int64_t)first - 1, 1)},
 			&err);
 	}
-	/* A named point may keep that tree, but not the changes after it. */
+	/*
+	 * Refuse a range that starts before the listed changes, even if a named
+	 * point has kept the tree before it.
+	 */
 	if (rv >= 0 && rv < report->history.horizon) {
 		rv = FAIL_WITH(-ENODATA, &err, ERR_EXIT_FAILURE,
 			       "not kept; this node lists the changes after "
@@ -97,7 +100,7 @@ static void parse_user(struct undo_request *r, const char *name)
 	r->uid = user->pw_uid;
 }
 
-/* The history names a former member by its ID. */
+/* Also accepts an unknown ID: the history names a former member by its ID. */
 static void parse_node(struct undo_request *r, const struct report *report,
 		       const char *name)
 {
@@ -137,10 +140,11 @@ static void print_undo(const struct arguments *args,
 }
 
 /*
- * Returns whether to suggest --removed first. A plain undo would drop what was
- * written to a removed busy file during the burst. The changes of other busy
- * files do not count, because they are routine. Nor do the times of
- * directories, which rsync --delete sets.
+ * Returns whether to suggest --removed first. That is so if the burst removed a
+ * busy file (history/bursts.h), because a plain undo would drop what was
+ * written to it during the burst. It is also so if the burst's other changes
+ * are routine: writes to busy files, and the times of directories, which rsync
+ * --delete sets.
  */
 static bool prefers_removed(const struct burst *b)
 {
@@ -159,7 +163,7 @@ static void print_commands(const struct arguments *args,
 	const uint64_t deleted = b->counts[BURST_DELETED];
 
 	if (b->uid < 0 || author_node(report, b->node) == NULL) {
-		return; /* Files have expired. */
+		return; /* Files have expired, and undo selects no expiry. */
 	}
 	if (b->is_busy || b->moves_parent) {
 		(void)fputs(
@@ -184,7 +188,7 @@ static void print_commands(const struct arguments *args,
 
 static int suggest(struct arguments args)
 {
-	/* A script whose range is missing must not go on. */
+	/* Fail, so that a script that has lost its RANGE does not go on. */
 	if (args.yes || args.user != NULL || args.node != NULL ||
 	    args.removed) {
 		output_die(ERR_EXIT_USAGE,

@@ -5,6 +5,10 @@
  *
  *   ---- wanted ---[ the selected changes ]--- after ---- others ---- now
  *
+ * `wanted` is the path's state before the selected changes, and `after` its
+ * state right after them. "Others" are all changes that are not selected. A
+ * path is "left" if the undo does not restore it, and lists it for the user.
+ *
  * 1. A rename is reversed if no other selected change involves its paths, so a
  *    directory keeps what has happened in it since. Any other rename counts as
  *    a change of each path that moved.
@@ -25,13 +29,14 @@
  *    writes before it. An SQLite database and its journal return from one tree,
  *    unless the journal's transaction has committed (commit.h).
  *
- * The possible copies of rule 4d are the files that have the left file's name
+ * Rule 4d treats these as possible copies: files that have the left file's name
  * with a suffix, new files of the same name, and all new files if the range
  * removed or shortened the left file. Rule 1 also needs the old name to be
  * free. Rule 4b also lists a changed file outside PATH that has several links.
  *
- * undo.c is the command. In the planner's child process, marks.c gives each
- * path in the history a mark, and choice.c gives each mark a verdict.
+ * undo.c is the command. In the planner's child process, marks.c records the
+ * history of each path in a "mark" (struct mark). choice.c then gives each mark
+ * a verdict, which says what happens to its path.
  */
 #pragma once
 
@@ -49,16 +54,16 @@ struct undo_request {
 
 /* The changes that are not selected. */
 struct others {
-	uint64_t during; /* The newest within the range, or 0. */
-	bool after;
+	uint64_t during; /* The newest one's revision in the range, or 0. */
+	bool after;      /* There is one after the range. */
 };
 
 enum verdict {
 	VERDICT_NONE, /* Not yet judged, not selected, or skipped (rule 5). */
-	VERDICT_DONE, /* It is as it was before. */
+	VERDICT_DONE, /* The path is as wanted already (rule 2). */
 	VERDICT_RESTORE,
 	VERDICT_LEAVE,
-	VERDICT_MOVE, /* It is either end of a rename that is reversed. */
+	VERDICT_MOVE, /* The path is one end of a rename to reverse. */
 };
 
 /* Where a path lies, relative to PATH. */
@@ -67,26 +72,28 @@ enum place { ABOVE_PATH, AT_PATH, BELOW_PATH, OUTSIDE_PATH };
 struct mark {
 	UT_hash_handle hh;
 	struct mark *parent;
-	struct mark *group; /* Towards the mark that stands for its group. */
+	struct mark *group; /* Leads to the root of its group (rule 4a). */
 	enum place place;
-	bool is_in_holding;   /* It is within planner.holding_path. */
+	bool is_in_holding;   /* In the holding directory (plan.h, rule 4). */
 	uint64_t selected_n;  /* The selected changes at and below it. */
-	bool is_selected;     /* It has selected changes itself. */
-	uint64_t before;      /* The tree before the first of them. */
-	uint64_t before_last; /* The trees around the last of them. */
+	bool is_selected;     /* The path itself has selected changes. */
+	uint64_t before;      /* The tree before the first selected change. */
+	uint64_t before_last; /* The trees before and after the last one. */
 	uint64_t last;
 	/* The tree from which a database or its journal returns, or 0. */
 	uint64_t sqlite_tree;
-	/* Of the changes before its removal, the newest that is no write. */
+	/* For a removed path, the newest earlier change that is no write. */
 	uint64_t last_non_write;
-	bool was_removed;      /* By the last of them. */
-	bool had_creation;     /* Here, or at a former name. */
-	bool had_file_renamed; /* A file was renamed to or from it. */
+	bool was_removed; /* The last selected change removed the path. */
+	/* A selected change created the file, here or under a former name. */
+	bool had_creation;
+	bool had_file_renamed; /* A file was renamed to or from the path. */
 	bool had_dir_renamed;
-	bool is_journal; /* It is in the group of its database. */
-	/* It is a journal, and its transaction may or may not be complete. */
+	bool is_journal; /* The path is a journal, in its database's group. */
+	/* The path is a journal whose commit may or may not be complete. */
 	bool may_be_commit;
-	bool skips_journal;  /* It is a database whose commit seems complete. */
+	/* The path is a database whose commit seems complete. */
+	bool skips_journal;
 	bool has_long_paths; /* A change below it had too long a path. */
 	/*
 	 * The inode of a file with hard links that the selected changes have
@@ -97,7 +104,7 @@ struct mark {
 	bool knows_links; /* find_linked() can skip the next older change. */
 	struct others of_path;
 	struct others of_subtree; /* Renames and removals of a directory. */
-	/* The newest rename from here that is not selected. */
+	/* The destination and revision of the newest unselected rename. */
 	struct mark *moved_to;
 	uint64_t moved_revision;
 	/* For choice.c. */
@@ -106,8 +113,8 @@ struct mark {
 	struct source_file *wanted; /* Or NULL. */
 	enum verdict verdict;
 	const char *reason; /* For VERDICT_LEAVE. */
-	bool is_group_left; /* Valid in the mark that stands for the group. */
-	bool is_settled;    /* It is left, and its copies are protected. */
+	bool is_group_left; /* Valid only in the root of the group. */
+	bool is_settled;    /* The path is left, and rule 4d has noted that. */
 	char path[];
 };
 
@@ -125,21 +132,24 @@ struct undo {
 	const struct undo_request *request;
 	struct mark *marks;     /* By path, with all parents. */
 	struct rename *renames; /* The selected ones, oldest first. */
-	/* After a gap, or a write through a hard link, events can be absent. */
+	/*
+	 * The history may not list every change of a path: it has a gap, or a
+	 * file was written through another hard link.
+	 */
 	bool has_unlisted_changes;
 	bool has_warned_of_writes;
 	/* For rule 4d. */
-	void *left_names;     /* Of the files that are left, for tsearch(3). */
-	bool keeps_new_files; /* The range removed or shortened such a file. */
+	void *left_names;     /* The left files' base names, for tsearch(3). */
+	bool keeps_new_files; /* The range removed or shortened a left file. */
 };
 
-/* Reads the history from the start of the range on. */
+/* Creates the marks from all changes since the start of the range. */
 int undo_read_marks(struct undo *u);
 
 /* Marks each entry of a renamed directory as renamed. */
 int undo_mark_entries(struct undo *u, const struct rename *rename);
 
-/* Returns the mark that stands for the group; see rule 4a. */
+/* Returns the root of the mark's group, which stands for it in rule 4a. */
 struct mark *undo_group_of(struct mark *mark);
 
 /* For plan_request.choose. */

@@ -13,7 +13,7 @@
 #include "store/base/check.h"
 #include "store/base/process.h"
 
-/* Leaves out signals that are ignored, for example under nohup(1). */
+/* Fills the signals to wait for. Omits ignored ones, as under nohup(1). */
 static void fill_awaited(sigset_t *set)
 {
 	static const int stop_signals[] = {SIGINT, SIGTERM, SIGHUP};
@@ -43,7 +43,7 @@ static int await(pid_t pid, const sigset_t *awaited)
 		if (number < 0 || number == SIGCHLD) {
 			continue;
 		}
-		/* The terminal has sent its Ctrl-C to the child too. */
+		/* Skip Ctrl-C, which the terminal sent to the child too. */
 		if (number != SIGINT || info.si_code != SI_KERNEL) {
 			(void)kill(pid, number);
 		}

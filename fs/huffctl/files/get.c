@@ -3,7 +3,7 @@
  * and tries again if they differ. These are ordinary reads, so they need no
  * privilege.
  *
- * Opening .revision makes the node current. The reads that follow in .stale are
+ * Opening .revision takes a read barrier. The reads that follow in .stale are
  * therefore linearizable, but take no round trip.
  */
 #include "fs/huffctl/files/get.h"
@@ -34,14 +34,17 @@ struct getting {
 	const struct arguments *args;
 	struct spool value;
 	int64_t revision;
-	int barrier_rv; /* Of opening .revision. */
-	int root;       /* Of the mount. */
+	int barrier_rv; /* The result of opening .revision. */
+	int root;       /* The mount's root. */
 	int tree;       /* The directory at which the path starts. */
 };
 
 /* ---- In the child process ---------------------------------------------- */
 
-/* With -o cache, this also waits until no name in the cache is outdated. */
+/*
+ * Takes a read barrier by opening .revision. With -o cache, that also waits
+ * until no name in the cache is outdated.
+ */
 static int catch_up(struct getting *g)
 {
 	const int fd = openat(g->root, ".revision", O_RDONLY | O_NOFOLLOW);
@@ -124,9 +127,9 @@ static int attempt(struct getting *g)
 		return rv;
 	}
 	/*
-	 * Check that the path still names this file. One that was replaced just
-	 * after open(2) has the old value, and before 0.10.0 the revision of
-	 * its successor.
+	 * Check that the path still names this file. A file that was replaced
+	 * just after open(2) has the old value, but before 0.10.0 reports the
+	 * revision of its successor.
 	 */
 	fd = open_current(g, O_PATH, &after);
 	if (fd < 0) {
@@ -166,7 +169,10 @@ static int64_t run_get(struct mount_call *call)
 		return read_from(g, g->root);
 	}
 	rv = read_from(g, stale);
-	/* Only the normal tree waits for a file that this node is creating. */
+	/*
+	 * Retry outside .stale, where a lookup waits for a file that this node
+	 * is just creating (fs/file/deferred.h).
+	 */
 	if (rv == -ENOENT &&
 	    fstatat(g->root, g->args->path, &st, AT_SYMLINK_NOFOLLOW) == 0) {
 		return read_from(g, g->root);
@@ -191,7 +197,7 @@ int get_call(struct mount_call *call, const int *barrier_rv)
 		(void)control_explain_read(call->mount, ".revision", rv, start,
 					   &err);
 	}
-	/* Scripts take the status 1 for a missing key. */
+	/* Never exit with 1 here, which scripts read as a missing key. */
 	output_die(err.exit_status == ERR_EXIT_FAILURE ? ERR_EXIT_UNAVAILABLE
 						       : err.exit_status,
 		   "%s", err.text);

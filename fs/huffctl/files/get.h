@@ -8,7 +8,7 @@
 
 enum {
 	GET_RETRY_MS = 10 * 1000,
-	/* For a daemon that answers, but whose disk or loop is blocked. */
+	/* The limit if the daemon answers, but its disk or loop is blocked. */
 	GET_TIMEOUT_MS = 5 * 60 * 1000,
 	GET_VALUE_MAX = 64 * 1024 * 1024, /* With --json or --recursive. */
 };
@@ -21,7 +21,8 @@ bool get_is_covered(int stale);
 
 /*
  * Makes the call and returns its result, but exits if an error concerns the
- * node and not the file. The call leaves an error of .revision in *barrier_rv.
+ * node and not the file. call->run must store any error of .revision in
+ * *barrier_rv.
  */
 int get_call(struct mount_call *call, const int *barrier_rv);
 

@@ -1,7 +1,8 @@
 /*
- * The command get --recursive. An attempt reads .revision, and then walks
- * .stale by descriptors. So the kernel checks the user's permissions, and only
- * the start passes the read barrier. The result is the tree of that revision:
+ * The command get --recursive. An attempt reads .revision, which is its only
+ * read barrier, and then walks .stale by descriptors, so that the kernel checks
+ * the user's permissions. The result is the tree of that revision if no file or
+ * directory turns out to be newer:
  *
  *   1. Each change of a file, and each new name, gives it a newer revision.
  *      So a file that is not newer after it was read had that name and value.
@@ -10,8 +11,8 @@
  *   3. The parents of DIRECTORY may be busy. A step of the path is right if
  *      either of its two directories is not newer afterwards, by rule 1 or 2.
  *
- * Otherwise the attempt ends with -ESTALE. The next one walks .ctl/frozen/now,
- * which cannot change, but is slower and needs the history.
+ * If a check fails, the attempt ends with -ESTALE. The next one walks
+ * .ctl/frozen/now, which cannot change, but is slower and needs the history.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -37,12 +38,15 @@
 #include "store/base/thread.h"
 
 enum {
-	/* One attempt on a large tree can outlast GET_RETRY_MS. */
+	/*
+	 * Make at least this many attempts, because one attempt on a large tree
+	 * can outlast GET_RETRY_MS.
+	 */
 	ATTEMPTS_MIN = 3,
 	RESULT_MAX = 1024 * 1024 * 1024,
 };
 
-/* In the spool, the path and the value follow. */
+/* One file in the spool. Its path and its value follow the struct. */
 struct entry {
 	int64_t revision;
 	uint32_t path_len;
@@ -52,7 +56,7 @@ struct entry {
 
 struct result {
 	int64_t revision;
-	int barrier_rv;      /* Of reading .revision. */
+	int barrier_rv;      /* The error of reading .revision, or 0. */
 	char path[PATH_MAX]; /* Where the walk is, or where it has failed. */
 };
 
@@ -62,7 +66,10 @@ struct walk {
 	size_t entries_len;
 	char *value; /* GET_VALUE_MAX + 1 bytes. */
 	struct small_files *small;
-	/* By depth, the parents that this user can search but not read. */
+	/*
+	 * By depth, the last state of the parents that this user can search but
+	 * not read.
+	 */
 	struct stat *unreadable;
 };
 
@@ -98,8 +105,8 @@ static int add_file(struct walk *w, int fd)
 	int64_t revision;
 
 	/*
-	 * Read until 0: a read also comes back short if one of its later
-	 * requests fails.
+	 * Read until the result is 0. A short read need not mean the end of the
+	 * file, because one of its later requests may have failed.
 	 */
 	do {
 		n = read(fd, w->value + len,
@@ -209,7 +216,7 @@ static int add_directory(struct walk *w, int dir)
 		free(list[i]);
 	}
 	free(list);
-	/* The error may come from a name that was removed or replaced. */
+	/* If the directory has changed, that may explain the error: retry. */
 	return rv != 0 && check_revision(w, dir) == -ESTALE ? -ESTALE : rv;
 }
 
@@ -225,8 +232,8 @@ static int open_parent(int dir, const char *name)
 
 /*
  * Returns true if the directory has not changed. Only a user who may read it
- * can get its revision. For others, its ctime must equal the one that an
- * earlier attempt has left in `earlier`.
+ * can get its revision. For other users, its ctime must equal the one that an
+ * earlier attempt has stored in `earlier`.
  */
 static bool is_unchanged(const struct walk *w, int dir,
 			 const struct stat *earlier, struct stat *now)
@@ -241,7 +248,7 @@ static bool is_unchanged(const struct walk *w, int dir,
 	       now->st_ctim.tv_nsec == earlier->st_ctim.tv_nsec;
 }
 
-/* Opens the directory that had the path at the revision, by rule 3. */
+/* Opens the directory that had `path` at the revision (rule 3 above). */
 static int open_directory(struct walk *w, int root, const char *path)
 {
 	char names[PATH_MAX];
@@ -272,7 +279,7 @@ static int open_directory(struct walk *w, int root, const char *path)
 	return is_proven ? dir : -ESTALE;
 }
 
-/* Closes `dir`, which is the result of opening `path`. */
+/* Walks `dir`, the result of opening `path`, into the spool, and closes it. */
 static int attempt(struct walk *w, int dir, const char *path)
 {
 	int rv;
@@ -362,7 +369,7 @@ static int64_t run_walk(struct mount_call *call)
 	if (w.entries == NULL) {
 		return -errno;
 	}
-	/* Each level of the tree takes a descriptor. */
+	/* Raise the limit: each level of the tree takes a descriptor. */
 	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
 		files.rlim_cur = files.rlim_max;
 		(void)setrlimit(RLIMIT_NOFILE, &files);

@@ -13,7 +13,7 @@
 #include "fs/huffctl/plan/apply.h"
 #include "fs/huffctl/progress.h"
 
-/* How often a directory is compared while others replace files in DIR. */
+/* The most plans that an import makes while others keep replacing files. */
 enum { PLANS_MAX = 16 };
 
 struct importer {
@@ -74,7 +74,7 @@ static int use_plan(struct importer *im, struct plan *plan, struct err *err)
 
 static int import(struct importer *im, struct err *err)
 {
-	/* An archive cannot be read again. */
+	/* Plan only once for an archive, which cannot be read again. */
 	int plans_left = im->request.source != NULL ? PLANS_MAX : 1;
 	struct plan plan;
 	int rv;

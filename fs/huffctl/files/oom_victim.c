@@ -6,7 +6,7 @@
 
 #define SCORE_PATH "/proc/self/oom_score_adj"
 
-/* huffctl's own file, which the child inherits. It is -1 once it is written. */
+/* huffctl's own oom_score_adj, which the child inherits; -1 once written. */
 static int parent_fd = -1;
 
 void oom_victim_prepare(void)
@@ -14,7 +14,7 @@ void oom_victim_prepare(void)
 	const int fd = open(SCORE_PATH, O_WRONLY | O_CLOEXEC);
 
 	if (fd >= 0) {
-		/* The child closes the standard descriptors. */
+		/* Move it above 2, because the child closes 0 to 2. */
 		parent_fd = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 		(void)close(fd);
 	}

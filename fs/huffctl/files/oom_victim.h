@@ -10,11 +10,14 @@
 
 #include <stdint.h>
 
-/* A smaller result is not worth being killed for another program's sake. */
+/*
+ * huffctl becomes the victim only above this size. With a smaller result, it
+ * should not die for a shortage that another program has caused.
+ */
 enum { OOM_VICTIM_BYTES = 16 * 1024 * 1024 };
 
 /* Call it in huffctl, before the child starts. */
 void oom_victim_prepare(void);
 
-/* Call it in the child, before the spool grows to that size. */
+/* Call it in the child, before the spool grows to `bytes`. */
 void oom_victim_note_size(uint64_t bytes);

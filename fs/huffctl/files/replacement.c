@@ -32,7 +32,7 @@
 enum {
 	ABANDONED_S = 15 * 60,
 	ATOMIC_WRITE_MAX = 1020 * 1024, /* For a buffer of any alignment. */
-	ATTEMPTS_MAX = 100, /* Each leaves a few descriptors open. */
+	ATTEMPTS_MAX = 100, /* Each attempt leaves a few descriptors open. */
 	SETTING_MAX = 64,
 	IF_REV_NAME_MAX =
 		sizeof(TRANSACTION_IF_REV_XATTR "9223372036854775807"),
@@ -42,7 +42,7 @@ enum {
 struct target {
 	bool makes_parents;
 	int dir;
-	char path[PATH_MAX]; /* Cut into names. */
+	char path[PATH_MAX]; /* The path, cut into names. */
 	const char *name;
 	struct stat st; /* All zeros if the file does not exist. */
 	int fd;         /* For reading; -1 if it cannot be opened. */
@@ -150,7 +150,8 @@ static int open_stale(const struct arguments *args)
 
 /*
  * Returns a descriptor for reading the target's extended attributes. It prefers
- * .stale, which needs no round trips and is current after the target's open.
+ * .stale, which needs no round trips, and is up to date because the target has
+ * just been opened.
  */
 static int open_settings(const struct arguments *args, const struct target *t)
 {
@@ -198,8 +199,8 @@ static int get_expiry(int fd, struct expiry *out)
 
 /*
  * Reads the expiry that the new file inherits. If the target was just replaced,
- * this reads its successor in .stale. Starting again would take round trips, in
- * which a busy key is replaced once more.
+ * this reads the expiry of its successor in .stale. Restarting the put instead
+ * would take round trips, during which a busy key would be replaced again.
  * Errors: -EAGAIN the put must start again, and others.
  */
 static int inherit_expiry(const struct arguments *args, const struct target *t,
@@ -341,8 +342,9 @@ static void outlive_parent(void)
 }
 
 /*
- * Without O_EXCL, the create and the first write are one commit. That is safe
- * only where no other user can create the name first.
+ * Returns the flags for creating the temporary file. Without O_EXCL, the create
+ * and the first write are one commit, but that is safe only where no other user
+ * can create the name first.
  */
 static int create_flags(const struct stat *dir)
 {
@@ -386,7 +388,8 @@ static int prepare(const struct replacement *r, const struct target *t)
 	if (fstat(t->dir, &dir) != 0) {
 		return -errno;
 	}
-	remove_abandoned(t->dir, dir.st_ctime); /* By the cluster's clock. */
+	/* The directory's ctime stands in for now, by the cluster's clock. */
+	remove_abandoned(t->dir, dir.st_ctime);
 	mask = umask(0);
 	mode = t->st.st_mode == 0 ? 0666 & ~mask : t->st.st_mode & 0777;
 	has_mode = may_create_with(mode, &dir, &t->st);
@@ -431,7 +434,7 @@ static int explain(const struct replacement *r, const struct reason *reasons,
 	return rv;
 }
 
-/* Maps a timeout before the change of the target to "not applied". */
+/* Turns a timeout before the target changes into -EROFS: "not applied". */
 static int not_applied(int rv)
 {
 	return rv == -ETIMEDOUT ? -EROFS : rv;
@@ -449,7 +452,10 @@ static bool fits_in_place(const struct replacement *r, const struct stat *st)
 	       getrlimit(RLIMIT_FSIZE, &size) == 0 && r->len <= size.rlim_cur;
 }
 
-/* Returns 1 if the file has a fencing number, 0 if not, or a negative errno. */
+/*
+ * Returns 1 if the file has a fencing number, which shows that it has been
+ * locked, 0 if not, or a negative errno.
+ */
 static int has_been_locked(const struct target *t)
 {
 	char fence[SETTING_MAX] = "0";
@@ -464,9 +470,9 @@ static int has_been_locked(const struct target *t)
 }
 
 /*
- * Detects a write to a file that had just expired or been removed, which
- * succeeds too. A removal after the write must stay in effect; it leaves a
- * ctime later than the mtime.
+ * Returns whether the file had just expired or been removed when it was
+ * written, which does not fail the write. A removal after the write must
+ * instead stay in effect; it shows as a ctime later than the mtime.
  */
 static bool was_removed_before_write(const struct stat *st)
 {
@@ -482,7 +488,10 @@ static int overwrite(const struct replacement *r, const struct target *t)
 	int rv;
 
 	outlive_parent(); /* A kill after O_TRUNC could empty the file. */
-	/* O_TRUNC without a write can keep the value; see deferred.h. */
+	/*
+	 * For an empty value, call ftruncate(2): O_TRUNC without a write can
+	 * keep the old value (fs/file/deferred.h).
+	 */
 	fd = openat(t->dir, t->name, r->len > 0 ? flags | O_TRUNC : flags);
 	if (fd < 0) {
 		return not_applied(-errno);
@@ -556,7 +565,10 @@ static int check_revision(const struct replacement *r, const struct target *t)
 	return revision == r->args->if_rev ? 0 : -ECANCELED;
 }
 
-/* A swap renews the file's TTL, but cannot change how the file expires. */
+/*
+ * Checks that --ttl and --ephemeral ask for no new expiry. A swap renews the
+ * file's TTL, but cannot change how the file expires.
+ */
 static int check_expiry(const struct arguments *args, const struct target *t)
 {
 	char text[SETTING_MAX] = "";
@@ -635,8 +647,8 @@ static int store_value(const struct replacement *r, const struct target *t,
 		       struct err *err)
 {
 	/*
-	 * huffctl has its own texts for these errors, because it quotes .error
-	 * only if that names the temporary file.
+	 * These errors need texts here. huffctl quotes .error only if it names
+	 * the temporary file, which a change in place does not use.
 	 */
 	static const struct reason reasons[] = {
 		{-ENOSPC, ERR_EXIT_FAILURE,
@@ -693,7 +705,10 @@ static int attempt_put(const struct replacement *r, struct err *err)
 	if (if_rev > 0 && rv == -ENOENT) {
 		rv = -ECANCELED;
 	}
-	/* A file from before cluster version 4 can have revision 0. */
+	/*
+	 * Compare even for --if-rev 0, if the file exists: one from before
+	 * cluster version 4 can have revision 0.
+	 */
 	if (rv == 0 && (if_rev > 0 || (if_rev == 0 && t.st.st_mode != 0))) {
 		return swap(r, &t, err);
 	}
@@ -705,8 +720,8 @@ static int attempt_put(const struct replacement *r, struct err *err)
 }
 
 /*
- * Starts again if the key was replaced meanwhile, because a rename could drop
- * the new file's lock or expiry.
+ * Starts the put again if the key was replaced meanwhile, because a rename
+ * could drop the new file's lock or expiry.
  */
 int replacement_run(const void *ctx, struct err *err)
 {
@@ -748,8 +763,10 @@ int replacement_delete(const void *ctx, struct err *err)
 }
 
 /*
- * Below cluster version 4, a file could store the attribute as plain data.
- * removexattr(2) would then succeed, and leave the file.
+ * Asks the daemon to delete the file, by removing a special attribute. Refuses
+ * a file that stores this attribute as plain data, as was possible below
+ * cluster version 4, because removexattr(2) would then succeed and leave the
+ * file.
  */
 static int remove_if_rev(const struct replacement *r, const struct target *t)
 {

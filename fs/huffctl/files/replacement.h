@@ -5,8 +5,9 @@
  * place by compare-and-swap (fs/ops/if_rev.h), and never renames over an
  * existing one. A delete with --if-rev asks the daemon in the same way.
  *
- * Locks belong to the file, and not to its name. So a put overwrites a file
- * that has ever been locked exclusively, if it can do that atomically.
+ * Locks belong to the file, and not to its name, so a rename would lose them. A
+ * put therefore overwrites a file that has ever been locked exclusively, if it
+ * can do that atomically.
  */
 #pragma once
 
@@ -20,8 +21,9 @@
 
 /* What a put has done that its result does not show. */
 struct side_effects {
-	bool has_set_expiry; /* On the old file, before the value was stored. */
-	bool has_replaced_locked; /* The replaced file had a fencing number. */
+	/* The old file got its expiry before the value was stored. */
+	bool has_set_expiry;
+	bool has_replaced_locked; /* The replaced file had been locked. */
 };
 
 struct replacement {

@@ -19,7 +19,7 @@ static void read_file(int dir, const char *name, struct small_file *out)
 	if (fd < 0) {
 		return;
 	}
-	/* This is one request, so only the file's end makes it short. */
+	/* This is one request, so a short read means the end of the file. */
 	n = read(fd, out->value, sizeof(out->value));
 	if (n >= 0 && n < SMALL_FILE_BYTES) {
 		out->len = (uint32_t)n;

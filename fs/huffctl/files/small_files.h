@@ -1,8 +1,10 @@
 /*
- * Reads the small files of one directory in several threads, for get -r. One
- * thread would mostly wait for a sleeping processor to run the daemon.
+ * Reads the small files of one directory in several threads, for get -r. A
+ * single thread would spend most of its time waiting for an idle processor to
+ * wake up and run the daemon.
  *
- * It reports no errors. The caller reads any other file itself.
+ * This module reports no errors. The caller reads a file itself if it was too
+ * large or failed here.
  */
 #pragma once
 
@@ -29,7 +31,7 @@ struct small_files {
 };
 
 /*
- * Fills f->at for the regular files with which the `n` names begin, up to
+ * Fills f->at for the run of regular files at the start of the `n` names, up to
  * SMALL_FILES_MAX. Returns their number.
  */
 int small_files_read(struct small_files *f, int dir, struct dirent **names,

@@ -22,12 +22,12 @@
 
 enum {
 	INPUT_MAX = 2 * COMMAND_DATA_MAX, /* The daemon accepts no more. */
-	CLAIM_BYTES = 256,                /* At most, in a document. */
+	CLAIM_BYTES = 256, /* The most that a claim adds to a document. */
 };
 
 /*
- * Returns standard input, with a NUL appended. The caller must refuse a `len`
- * above INPUT_MAX, which is only a part of it.
+ * Returns standard input, with a NUL appended. A `len` above INPUT_MAX means
+ * that the input was cut off, and the caller must refuse it.
  */
 static const char *read_input(size_t *len)
 {
@@ -42,8 +42,9 @@ static const char *read_input(size_t *len)
 }
 
 /*
- * Returns true if a claim can be added. Any other document goes to the daemon
- * unchanged, so that the errors refer to what the user wrote.
+ * Returns true if the key "claim", which names $SUDO_USER, can be added to the
+ * document. Any other document goes to the daemon unchanged, so that the errors
+ * refer to what the user wrote.
  */
 static bool may_claim(const char *document)
 {
@@ -172,14 +173,17 @@ static void prepare_swap(const struct arguments *args)
 {
 	struct err err;
 
-	/* An older daemon could store the attribute, and report success. */
+	/*
+	 * Refuse an older cluster. Its daemon could store the attribute of a
+	 * compare-and-swap as plain data, and report success.
+	 */
 	if (control_cluster_version(args->mount) < CLUSTER_VERSION_GUARDS) {
 		output_die(
 			ERR_EXIT_MISMATCH,
 			"not applied: for this user, --if-rev needs cluster "
 			"version 6; upgrade all members and run huffctl upgrade finish");
 	}
-	/* A stale read must not fail the comparison. */
+	/* Catch up first, so that a stale read cannot fail the comparison. */
 	if (control_catch_up(args->mount, &err) < 0) {
 		output_die(err.exit_status, "not applied: %s", err.text);
 	}

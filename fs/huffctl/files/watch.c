@@ -34,7 +34,7 @@ struct watching {
 	bool is_due; /* COMMAND must run, at due_ms. */
 	uint64_t burst_start_ms;
 	uint64_t due_ms;
-	bool has_started; /* COMMAND, at least once. */
+	bool has_started; /* COMMAND has started at least once. */
 	bool is_in_doubt; /* The last run failed, or the mount was gone. */
 };
 
@@ -75,7 +75,7 @@ static void schedule(struct watching *w)
 		MIN(now_ms + BURST_PAUSE_MS, w->burst_start_ms + BURST_MAX_MS);
 }
 
-/* Events name a file of .stale by its normal path. */
+/* Strips a leading .stale, because events name a file by its normal path. */
 static const char *without_stale(const char *path)
 {
 	if (fnmatch(".stale", path, FNM_LEADING_DIR) != 0) {
@@ -95,7 +95,10 @@ static void handle(struct watching *w, const struct event_line *line)
 		return;
 	}
 	print_line(line, w->args->json);
-	/* "online" repeats a run that the outage may have spoiled. */
+	/*
+	 * Any line but "offline" and "online" schedules COMMAND. "online" does
+	 * so only to repeat a run that the outage may have spoiled.
+	 */
 	if (strcmp(line->op, "online") == 0
 		    ? w->is_in_doubt
 		    : strcmp(line->op, "offline") != 0) {
@@ -103,7 +106,10 @@ static void handle(struct watching *w, const struct event_line *line)
 	}
 }
 
-/* Returns the time until COMMAND runs, or -1. It needs a readable mount. */
+/*
+ * Returns the time until COMMAND runs, or -1 if it is not due or must wait for
+ * the mount to be readable.
+ */
 static int time_to_run_ms(const struct watching *w)
 {
 	const uint64_t now_ms = clock_ms();
@@ -131,7 +137,10 @@ static int run_command(struct watching *w, struct err *err)
 	if (!w->has_started) {
 		return -ENOEXEC;
 	}
-	/* Without the daemon, COMMAND may have read a local directory. */
+	/*
+	 * Check whether the daemon is gone. If so, COMMAND may have read the
+	 * local directory below the mount point.
+	 */
 	rv = stream_wait(&w->stream, 0, err);
 	w->is_in_doubt = result != 0 || w->stream.fd < 0;
 	return rv;
@@ -158,7 +167,10 @@ static void warn_of_link(const struct arguments *args)
 	}
 }
 
-/* Leaves a working directory in the mount, which a restart would break. */
+/*
+ * Leaves a working directory in the mount, because a restart of the daemon
+ * would break it. COMMAND still runs there.
+ */
 static void leave_mount(struct watching *w)
 {
 	const size_t len = strlen(w->args->mount);
@@ -198,7 +210,7 @@ int watch_run(const struct arguments *args)
 	if (rv == 0) {
 		warn_of_link(args);
 	}
-	/* Without --from, any change so far may be new to COMMAND. */
+	/* Without --from, run COMMAND at once: it may have missed changes. */
 	w.is_due = args->command != NULL && args->from < 0;
 	while (rv == 0) {
 		int wait_ms;
@@ -221,7 +233,7 @@ int watch_run(const struct arguments *args)
 		return ERR_EXIT_FAILURE; /* child_run() has reported it. */
 	}
 	if (rv == -EPIPE) {
-		(void)raise(SIGPIPE); /* As the next write would. */
+		(void)raise(SIGPIPE); /* The next write would raise it too. */
 	}
 	return output_error(&err);
 }

@@ -29,8 +29,8 @@ static void add_listed(struct pids *list, const char *path)
 	/* NOLINTNEXTLINE(cert-err34-c): the kernel writes the numbers. */
 	while (fscanf(file, "%d", &pid) == 1) {
 		/*
-		 * A reaped child shows as 0, which to kill() means our own
-		 * group.
+		 * Skip a reaped child, which shows as 0. To kill(), that would
+		 * mean our own group.
 		 */
 		if (pid > 0) {
 			check_grow((void **)&list->ids, list->n, &list->size,

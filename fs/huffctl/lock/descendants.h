@@ -1,6 +1,7 @@
 /*
  * Lists the descendants of this process, from /proc. It reads only the files
- * `children`, because others can block on a process that hangs in a mount.
+ * named `children`, because reading others can block if their process hangs in
+ * a mount.
  *
  * A list can miss a process whose parent forks or exits meanwhile. But it has
  * all of the caller's own children, so for a subreaper an empty list is exact.
@@ -22,7 +23,7 @@ bool descendants_are_visible(void);
 
 struct pids descendants_list_children(void);
 
-/* Lists parents first, and omits `except` with all that is below them. */
+/* Lists parents first. Omits those in `except`, and their descendants. */
 struct pids descendants_list(const struct pids *except);
 
 /* Removes a reaped process, whose ID may be used again. */

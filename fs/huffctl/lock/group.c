@@ -20,7 +20,8 @@
 enum {
 	TICK_MS = 100,
 	GRACE_MS = LOCK_KILL_MS - LOCK_TERM_MS,
-	ABANDON_MS = 5000, /* After SIGKILL, if the lock is lost anyway. */
+	/* How long to wait after SIGKILL, if the lock is lost anyway. */
+	ABANDON_MS = 5000,
 };
 
 /* The command's processes, as huffctl or the guard sees them. */
@@ -29,8 +30,8 @@ struct family {
 	pid_t group;
 	pid_t guard; /* 0 in the guard, and once it is reaped. */
 	/*
-	 * Not the command's: the holder, and children that huffctl inherited
-	 * through exec.
+	 * Children that do not belong to the command: the holder, and those
+	 * that huffctl inherited through exec.
 	 */
 	struct pids unrelated;
 	/* Processes outside the group may keep running. */
@@ -61,7 +62,10 @@ static bool is_lost(struct lock_state *s)
 	return s->loss != LOSS_NONE;
 }
 
-/* Returns whether a descendant outside the group got the signal. */
+/*
+ * Signals the command's processes. Returns whether a descendant outside its
+ * group got the signal.
+ */
 static bool signal_all(const struct family *f, int number)
 {
 	struct pids all = {.n = 0};
@@ -146,9 +150,9 @@ static void reap_in_guard(const struct family *f, pid_t parent)
 }
 
 /*
- * Returns true while the command's processes may keep running. After a SIGTERM
- * that includes its group, because a server may need longer to stop than the
- * script that started it.
+ * Returns true while the command's processes may keep running. After a SIGTERM,
+ * the rest of the group may outlast the command, because a server may need
+ * longer to stop than the script that started it.
  */
 static bool may_run(const struct family *f)
 {
@@ -158,13 +162,19 @@ static bool may_run(const struct family *f)
 	       (s->status < 0 || (s->is_stopping && exists(f->group)));
 }
 
-/* The guard closes no inherited descriptor: one may be in the mount. */
+/*
+ * Runs the guard. It closes no inherited descriptor, because one may be in the
+ * mount, where close() can hang.
+ */
 static _Noreturn void run_guard(const struct group *g, pid_t parent, int gate)
 {
 	struct lock_state *s = g->state;
 	struct family f = {.state = s};
 
-	/* Job control needs the command's parent in the same session. */
+	/*
+	 * Take a new group, not a session: job control needs the command's
+	 * parent in the same session.
+	 */
 	require(setpgid(0, 0));
 	require(prctl(PR_SET_CHILD_SUBREAPER, 1));
 	f.group = require(fork());
@@ -207,7 +217,7 @@ static void start(const struct group *g, struct family *f, struct terminal *t)
 	if (read(gate[0], &f->group, sizeof(f->group)) <= 0) {
 		output_die(ERR_EXIT_FAILURE, "the command was not started");
 	}
-	/* The pipe closes when huffctl and the guard are both gone. */
+	/* The kernel kills the group once huffctl and the guard are gone. */
 	require(process_kill_at_close(ends, f->group));
 	terminal_open(t, f->group);
 	(void)send(gate[0], "", 1, MSG_NOSIGNAL);

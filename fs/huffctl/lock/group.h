@@ -9,7 +9,8 @@
 struct group {
 	struct lock_state *state;
 	char *const *argv;
-	sigset_t mask; /* The command inherits these two from our caller. */
+	/* The command inherits `mask` and `on_child` from huffctl's caller. */
+	sigset_t mask;
 	sighandler_t on_child;
 	pid_t holder; /* 0 once it is reaped. */
 };

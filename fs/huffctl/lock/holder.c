@@ -1,4 +1,7 @@
-/* Takes, confirms and releases the lock. Exit closes the descriptors. */
+/*
+ * The holder process of state.h, which takes, confirms and releases the lock.
+ * Its exit closes the descriptors.
+ */
 #include "fs/huffctl/lock/holder.h"
 
 #include <errno.h>
@@ -24,8 +27,8 @@
 
 enum {
 	STALL_MS = 3 * LOCK_PROBE_MS,
-	RECORD_RETRY_MS = 300, /* For all attempts. */
-	RECORD_PAUSE_MS = 80,  /* At most, between two. */
+	RECORD_RETRY_MS = 300, /* The total time for writing the record. */
+	RECORD_PAUSE_MS = 80,  /* The longest pause between two attempts. */
 };
 
 struct holder {
@@ -92,8 +95,8 @@ static void require_call(const struct holder *h, int result)
 }
 
 /*
- * Gives up if .stale is hidden. Otherwise each attempt would take the file for
- * replaced.
+ * Gives up if a sandbox hides .stale. Otherwise each attempt would conclude
+ * that the file was replaced.
  */
 static void require_local_tree(const struct holder *h)
 {
@@ -128,7 +131,10 @@ static void open_file(struct holder *h, bool is_retry)
 	if (fstatvfs(dir, &fs) == 0 && (fs.f_flag & ST_RDONLY) != 0) {
 		give_up(h, ERR_EXIT_FAILURE, "the mount is read-only");
 	}
-	/* In a sticky directory, O_CREAT can fail for another user's file. */
+	/*
+	 * Try without O_CREAT first. In a sticky directory, that flag can fail
+	 * for another user's file.
+	 */
 	f->fd = openat(dir, name, flags);
 	if (f->fd < 0 && errno == ENOENT) {
 		f->fd = openat(dir, name, flags | O_CREAT | O_EXCL, 0666);
@@ -166,10 +172,10 @@ static int check_name(const struct locked_file *f)
 }
 
 /*
- * Checks that the path still names the file. The read makes .stale current,
- * which unlike the normal tree is not subject to -o cache. After a long gap
- * between probes, all later ones fail: meanwhile a replacement of the file may
- * have come and gone, and its command may still run.
+ * Checks that the path still names the file. It looks in .stale, which -o cache
+ * does not affect, after a read that brings the node up to date. Once there was
+ * a long gap between two probes, all later ones fail: a replacement of the file
+ * may have come and gone meanwhile, and its command may still run.
  */
 static int probe(struct holder *h)
 {
@@ -211,7 +217,7 @@ static void on_alarm(int number)
 /* Like flock(2), but fails with -EINTR after `ms`. */
 static int flock_within(int fd, uint64_t ms)
 {
-	/* It repeats, in case the first signal comes before the call. */
+	/* The timer repeats, in case its first signal precedes flock(). */
 	const struct itimerval timer = {
 		.it_value = {(time_t)(ms / 1000), (long)(ms % 1000) * 1000},
 		.it_interval = {.tv_usec = LOCK_PROBE_MS * 1000L},
@@ -249,8 +255,9 @@ static void take_lock(const struct holder *h, uint64_t until_ms)
 }
 
 /*
- * A read through the locked descriptor asks a quorum, also with leases, and
- * fails once the lock is lost.
+ * Confirms the lock, and advances T (state.h, rule 1). The probe reads through
+ * the locked descriptor, which asks a quorum even with leases, and fails once
+ * the lock is lost.
  */
 static int confirm(struct holder *h)
 {
@@ -280,8 +287,9 @@ static void announce(const struct holder *h, enum lock_phase phase)
 }
 
 /*
- * Waits for LOCK_HANDOVER_MS. Ends the attempt if a stall may have hidden that
- * the file of an earlier holder was back in place.
+ * Waits for LOCK_HANDOVER_MS (state.h, rule 3). Ends the attempt if the checks
+ * have stalled and the path may have changed, because an earlier holder's file
+ * may then have been back in place unnoticed.
  */
 static void delay(struct holder *h)
 {
@@ -319,7 +327,7 @@ static void take_over(struct holder *h)
 		delay(h);
 		require(h, record_renew_fence(&h->file));
 	}
-	/* Repeat a slow confirmation, or the command would have no time. */
+	/* Repeat a slow confirmation, or SIGTERM would be due too soon. */
 	do {
 		require(h, confirm(h));
 	} while (h->state->confirmed_ms + LOCK_TERM_MS / 2 < clock_boot_ms());
@@ -352,7 +360,7 @@ static void hold(struct holder *h)
 
 		if (rv == 0 && is_finished) {
 			record_exit(h);
-			/* Unlike exit, this waits for the cluster. */
+			/* Unlike an exit, an unlock waits for the cluster. */
 			(void)flock(h->file.fd, LOCK_UN);
 			return;
 		}
@@ -380,7 +388,7 @@ pid_t holder_start(const struct arguments *args, struct lock_state *state,
 		return pid;
 	}
 	(void)sigfillset(&blocked);
-	/* After Ctrl-Z, a waiting holder leaves the lock's queue. */
+	/* Allow Ctrl-Z, so that a waiting holder leaves the lock's queue. */
 	(void)sigdelset(&blocked, SIGTSTP);
 	(void)sigprocmask(SIG_SETMASK, &blocked, NULL);
 	(void)prctl(PR_SET_NAME, "huffle-lock");

@@ -10,11 +10,12 @@
 #define HOLDER_FOREVER (UINT64_MAX / 2)
 
 /*
- * Forks one attempt to get and keep the lock, and returns like fork(). Both
- * sides announce a new phase with SIGCHLD. The process ends after a loss, after
- * LOCK_FINISHED, and with its parent. If it ends before LOCK_READY,
- * ERR_EXIT_UNAVAILABLE in state->err means that another attempt may succeed.
- * It waits for another holder until clock_boot_ms() reaches `until_ms`.
+ * Forks the holder, which makes one attempt to get and keep the lock, and
+ * returns like fork(). The holder and huffctl each announce a new phase with
+ * SIGCHLD. The holder ends after a loss, after LOCK_FINISHED, and with its
+ * parent. If it ends before LOCK_READY, ERR_EXIT_UNAVAILABLE in state->err
+ * means that another attempt may succeed. It waits for the lock until
+ * clock_boot_ms() reaches `until_ms`.
  */
 pid_t holder_start(const struct arguments *args, struct lock_state *state,
 		   uint64_t until_ms, bool is_retry);

@@ -20,7 +20,8 @@
 #include "store/base/thread.h"
 #include "store/format/value.h"
 
-enum { NO_WAIT_MS = 15 * 1000 }; /* Above the default request timeout. */
+/* The wait for a silent node. It exceeds the default request timeout. */
+enum { NO_WAIT_MS = 15 * 1000 };
 
 static const char *const losses[] = {
 	[LOSS_UNCONFIRMED] = "the cluster did not confirm it in time",

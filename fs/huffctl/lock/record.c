@@ -48,7 +48,10 @@ static bool has_changed(const char *path, uint64_t revision)
 	       strtoull(text, NULL, 10) > revision;
 }
 
-/* A move into place changes the revisions of the file and its parent. */
+/*
+ * Looks for a level of the path at which both the file or directory and its
+ * parent have changed, because a move into place changes both revisions.
+ */
 bool record_may_have_moved(const struct locked_file *file, uint64_t revision)
 {
 	char path[sizeof(file->local) + PATH_MAX];
@@ -99,9 +102,9 @@ static bool load(const struct locked_file *file, struct record *r)
 	r->fence = strtoull(rest, NULL, 10);
 	format(file, r, expected);
 	/*
-	 * A restore or a recovery skips 2^32 fences, which voids the record. So
-	 * does a fence above the current one, for which the difference wraps
-	 * around.
+	 * Reject a record whose fence is 2^32 or more behind, as after a
+	 * restore or a recovery, which skip that many. A fence above the
+	 * current one is rejected too, because the difference wraps around.
 	 */
 	return strcmp(found, expected) == 0 &&
 	       file->fence - r->fence <= UINT32_MAX;
@@ -127,7 +130,10 @@ int record_consume(const struct locked_file *file)
 {
 	const bool was_clean = is_clean(file);
 
-	/* Unlike setting the attribute, removing it works on a full disk. */
+	/*
+	 * Remove the attribute instead of emptying it, because only a removal
+	 * works on a full disk.
+	 */
 	if (fremovexattr(file->fd, EVENT_LOCK_XATTR) != 0 && errno != ENODATA) {
 		return -errno;
 	}
@@ -155,7 +161,7 @@ int record_write(const struct locked_file *file)
 	int rv;
 
 	format(file, &r, text);
-	/* The flag makes it fail after a successor's record_consume(). */
+	/* XATTR_REPLACE fails once a successor has called record_consume(). */
 	if (fsetxattr(file->fd, EVENT_LOCK_XATTR, text, strlen(text),
 		      XATTR_REPLACE) != 0) {
 		return -errno;

@@ -1,27 +1,30 @@
 /*
- * The record of a clean exit, which spares the next holder the handover delay.
- * It is an attribute of the locked file, which each holder removes before its
- * command starts:
+ * The record of a clean exit, which spares the next holder the handover delay
+ * (state.h, rule 3). It is an attribute of the locked file, which each holder
+ * removes before its command starts:
  *
  *   user.huffctl.ended  REVISION FENCE INODE PATH
  *
- * It states that all commands had ended when the file had that revision and
- * fence. Attributes are not fenced, and can be copied and put back. So a record
- * counts only if INODE and PATH are the file's, the cluster has not been
- * restored, and one of these proves that no command has started since:
+ * The record states that all commands had ended when the file had that revision
+ * and fence, which is the lock's fencing number. Attributes are not fenced, and
+ * can be copied and put back. So a record counts only if INODE and PATH are the
+ * file's, the cluster has not been restored, and one of these proves that no
+ * command has started since:
  *
  * - The new fence is FENCE + 1. All files share one counter. A holder renews
  *   its fence after a delay, and again for its record.
  * - The file's revision is REVISION + 1, so the record was its only change, and
  *   no directory on PATH has moved.
  *
- * The first serves a waiter while other files are written all the time. The
- * second lasts while other files are locked. Neither depends on a clock.
+ * The first proof works for a waiter even if other files are written all the
+ * time. The second still works after other files were locked. Neither depends
+ * on a clock.
  *
  * huffctl assumes that a directory on PATH has moved if it and its parent have
- * both changed. One that the user cannot read counts as changed. The second
- * proof also fails if other files were written without a pause during the exit.
- * A new file has no record, and may have replaced one whose command still runs.
+ * both changed. A directory that the user cannot read counts as changed. The
+ * second proof also fails if other files were written without a pause during
+ * the exit. A new file has no record, so its holder waits: it may have replaced
+ * a file whose command still runs.
  */
 #pragma once
 
@@ -40,7 +43,7 @@ struct locked_file {
 	uint64_t revision; /* For record_write(). */
 };
 
-/* Sets file->fence. It is ours only if the lock is confirmed afterwards. */
+/* Reads file->fence. The number is ours only if the lock is then confirmed. */
 int record_read_fence(struct locked_file *file);
 
 /*

@@ -55,7 +55,7 @@ void terminal_follow_stop(struct terminal *t, int number)
 	}
 	t->is_wanted |= needs_it;
 	if (!needs_it || !lend(t)) {
-		/* The terminal would have stopped the whole job. */
+		/* Stop the whole job if the terminal would have. */
 		suspend(had_it || needs_it ? 0 : getpid());
 		(void)lend(t);
 	}

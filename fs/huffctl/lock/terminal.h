@@ -15,13 +15,13 @@ struct terminal {
 
 /*
  * Gives the terminal to `group` if huffctl is a job of its own. In a script or
- * a pipeline, the group gets it only when it tries to use it.
+ * a pipeline, the group gets the terminal only when it tries to use it.
  */
 void terminal_open(struct terminal *t, pid_t group);
 
 /*
- * Call it when a signal has stopped the command. Returns when the job
- * continues.
+ * Call it when the signal `number` has stopped the command. Suspends huffctl
+ * too if job control needs that, and returns when the job continues.
  */
 void terminal_follow_stop(struct terminal *t, int number);
 

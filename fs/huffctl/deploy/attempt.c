@@ -1,4 +1,7 @@
-/* Puts the steps of deployment.h in order. */
+/*
+ * Runs the steps of an attempt in order. deployment.h has the rules, and
+ * explains "edit", "switch" and "blame".
+ */
 #include <errno.h>
 #include <fnmatch.h>
 #include <inttypes.h>
@@ -126,7 +129,8 @@ int attempt_resume(struct deployment *d, struct err *err)
 /* ---- Staging and checking ----------------------------------------------- */
 
 /*
- * Applies rules 11 and 18 of deployment.h to the staged source, and sets
+ * Refuses the staged edit if it is blamed, unless it is due for a retry, and
+ * drops an outdated edit record (deployment.h, rules 11 and 18). Sets
  * d->is_retry.
  */
 static int apply_edit_record(struct deployment *d, struct err *err)
@@ -157,7 +161,7 @@ int attempt_stage(struct deployment *d, struct err *err)
 	 * rollback data.
 	 */
 	if (work_has(WORK_EDIT)) {
-		/* If the error lasts, a later step fails too. */
+		/* Ignore an error. If it lasts, a later step fails too. */
 		(void)attempt_resume(d, err);
 	}
 	rv = attempt_switch(d, switch_finish, err);
@@ -171,7 +175,10 @@ int attempt_stage(struct deployment *d, struct err *err)
 	if (rv == 0) {
 		rv = step_run(stage_fetch, d, d->source.mount, err);
 	}
-	/* Hold the revision only on a retry: a hold writes to the disk. */
+	/*
+	 * If the tree was pruned meanwhile, stage again with a hold. The first
+	 * try has none, because a hold writes to the disk.
+	 */
 	if (rv == -ESTALE) {
 		d->holds_revision = true;
 		rv = step_run(stage_fetch, d, d->source.mount, err);
@@ -195,9 +202,9 @@ int attempt_check(struct deployment *d, struct err *err)
 /* ---- The switch --------------------------------------------------------- */
 
 /*
- * Stages the source again after the wait for the lock. Meanwhile, another
- * machine may have blamed the staged edit, and then withdrawn its edit record
- * because the source has changed.
+ * Checks the other members' edit records and stages the source again, after the
+ * wait for the lock. Meanwhile, another machine may have blamed the staged
+ * edit, and then withdrawn its record because the source has changed.
  */
 static int confirm_turn(struct deployment *d, struct err *err)
 {

@@ -1,4 +1,7 @@
-/* Builds the candidate, and runs the check on it (deployment.h, rule 5). */
+/*
+ * Runs the check on the "candidate", a copy of the directory with the staged
+ * changes applied (deployment.h, rule 5).
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -9,12 +12,13 @@
 #include "fs/huffctl/deploy/deployment.h"
 #include "fs/huffctl/plan/access.h"
 
-/* From this size on, the next check reuses the candidate. */
+/* A candidate with at least this many files is kept for the next check. */
 enum { REUSED_FILES_MIN = 1000 };
 
 /*
- * Opens a directory of `local`, or returns -ENOENT. The candidate gets the
- * listed modes, so this fails if a directory on the way now admits fewer users.
+ * Opens a directory of `local`, or returns -ENOENT. Ends the step if a
+ * directory on the way now admits fewer users than listed, because the
+ * candidate would get the listed, wider mode.
  */
 static int open_listed(const struct list *local, const struct item *dir)
 {
@@ -59,7 +63,7 @@ static bool copy_listed(const struct list *local, struct item *it,
 	return is_copied;
 }
 
-/* Deletes whatever differs from the directory in an earlier candidate. */
+/* Deletes each file of an earlier candidate that differs from the directory. */
 static void trim_candidate(const struct list *local)
 {
 	const struct list old = list_scan(
@@ -140,7 +144,8 @@ void candidate_check(void *deployment)
 	}
 	local = place_scan(d);
 	build_candidate(d, &local);
-	if (local.n == 0) { /* The candidate needs a mount point. */
+	if (local.n == 0) {
+		/* The candidate needs the directory as its mount point. */
 		step_must_syscall(mkdir(d->directory, 0700), "create",
 				  d->directory);
 	}

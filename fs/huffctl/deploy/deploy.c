@@ -108,7 +108,7 @@ int deploy_run(const struct arguments *args)
 
 /* ---- Adding ------------------------------------------------------------ */
 
-/* The unit needs a path that does not depend on links. */
+/* Resolves SOURCE, because the unit needs a path without symbolic links. */
 static void resolve_source(struct deployment *d)
 {
 	static struct local_node node;
@@ -191,8 +191,8 @@ int deploy_add(const struct arguments *args)
 		return give_up(d, &err);
 	}
 	/*
-	 * The unit waits for this command's lock, and finishes the add if this
-	 * command is interrupted.
+	 * Start the unit now. It waits for this command's lock, and finishes
+	 * the add if this command is interrupted.
 	 */
 	started = deploy_unit_start(&unit, &err);
 	if (started < 0) {
@@ -202,7 +202,7 @@ int deploy_add(const struct arguments *args)
 			output_word(d->directory));
 		return give_up(d, &err);
 	}
-	/* An older report would be mistaken for the result of this add. */
+	/* Withdraw an older report, or it would pass for this add's result. */
 	(void)step_run(reports_withdraw, d, d->source.mount, NULL);
 	status = print_outcome(d, attempt_conclude(d, 0, &err), &err);
 	if (started > 0 && d->repeats_reload) {

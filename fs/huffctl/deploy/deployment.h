@@ -7,9 +7,11 @@
  *                                     +-----> candidate <------------+
  *                                              (check)
  *
- * work.h describes the entries of the work directory. The base is the listing
- * (list.h) of the source as it was last deployed. An edit is a change of the
- * source's contents. The switch moves the staged files into the directory.
+ * work.h describes the entries of the work directory. The "base" is the listing
+ * (list.h) of the source as it was last deployed. An "edit" is a change of the
+ * source's contents. The "switch" moves the staged files into the directory. An
+ * "attempt" stages, checks, switches and reloads the service, and each of its
+ * "steps" runs in a child process (step.h).
  *
  * STAGING (stage.c)
  *
@@ -21,8 +23,9 @@
  *    and the directory. Local changes therefore stay. A reset, which is what
  *    deploy add does, compares only with the directory.
  * 3. Whatever is in `stage` has been synced. A later attempt can thus reuse it.
- * 4. The listing has no set-ID bits, and its root admits nobody whom a parent
- *    of the source keeps out. Only a reset may restrict the directory that way.
+ * 4. The listing has no set-ID bits. Its root denies access to anyone whom a
+ *    parent of the source keeps out. Only a reset may restrict the directory in
+ *    that way.
  *
  * THE CHECK AND THE SWITCH (candidate.c, switch.c)
  *
@@ -41,12 +44,14 @@
  *
  * ROLLBACK (reload.c, rollback.c, edit.h)
  *
- * 10. Before a switch commits, all that it will displace is linked into `kept`.
- *     If the reload fails, a second switch puts that back, under rules 6 to 9.
- * 11. An edit is blamed, that is, marked as the cause of a failed reload, only
- *     if its reload has failed in time, outside a boot or shutdown, and that of
- *     the previous files has succeeded. The blame lasts until the source has
- *     other contents, a reset, or a retry's success.
+ * 10. Before a switch commits, all files that it will displace are linked into
+ *     `kept`. If the reload fails, a second switch puts them back, under rules
+ *     6 to 9.
+ * 11. An edit can be "blamed", that is, marked as the cause of a failed reload.
+ *     That needs a reload that has failed without a timeout, outside a boot or
+ *     shutdown, and then a successful reload of the previous files. The blame
+ *     lasts until the source has other contents, a reset, or a successful
+ *     retry.
  *
  * REPORTS (reports.c, status.c)
  *
@@ -57,7 +62,7 @@
  *     is the source's current listing, its member is online, and its unit has
  *     not failed.
  * 14. Registrations and reports count only in a directory that is private to
- *     root. No command and no path to write to is taken from them.
+ *     root. huffctl takes no command from them, and no path to write to.
  *
  * ONE AT A TIME (turn.c)
  *
@@ -65,8 +70,9 @@
  *     has published its record of the edit. The record lasts until the edit has
  *     succeeded, or the previous files have failed too. After a crash, the
  *     record alone protects the rest of the attempt.
- * 16. No machine tries an edit that another member has published. Two that have
- *     both published it, after a lost lock, both yield.
+ * 16. No machine tries an edit that another member has published: the edit is
+ *     "held back". If two have both published it, after a lost lock, both
+ *     yield.
  *
  * FALSE BLAME (attempt.c, follow.c)
  *
@@ -99,7 +105,7 @@ struct outcome {
 	char notes[NOTES_MAX];      /* Lines on local edits and saved copies. */
 };
 
-/* This struct is shared with the steps, which run in the work directory. */
+/* The steps (step.h) share this struct, and run in the work directory. */
 struct deployment {
 	char directory[PATH_MAX];
 	char work[PATH_MAX];
@@ -111,7 +117,7 @@ struct deployment {
 	uint64_t timeout_ms; /* For each command. */
 	bool takes_turns;    /* --one-at-a-time */
 	bool is_reset;
-	/* A blamed edit that has had fewer retries than this gets one now. */
+	/* Retry a blamed edit now if it has had fewer retries than this. */
 	unsigned retries_due;
 	bool holds_revision; /* Staging protects `seen` from pruning. */
 	int lock_fd;
@@ -165,7 +171,7 @@ struct list stage_list_source(const struct path *source, int root);
 /* Returns the descriptor of a tree in .rev, or a negative errno. */
 int stage_open_revision(const char *mount, uint64_t revision);
 
-/* Returns the base, or an empty listing if `staged` has another origin. */
+/* Returns the base, or an empty listing if its cluster or source differs. */
 struct list stage_load_base(const struct list *staged);
 
 /* Returns the item's path below the work directory, in a static buffer. */
@@ -174,11 +180,12 @@ const char *stage_path(const char *stage, const struct item *it);
 /* ---- switch.c ---- */
 
 struct switching {
-	struct list base; /* A file that equals its item here is not saved. */
+	/* A local file that still equals its base is not saved. */
+	struct list base;
 	struct list next;
 	const char *stage; /* The directory with the due files of `next`. */
 	int root;
-	bool is_trial; /* The root is the candidate, and the stage must stay. */
+	bool is_trial; /* `root` is the candidate, so copy from the stage. */
 	bool renews_times;    /* Every file put in place gets a new mtime. */
 	char saved[NAME_MAX]; /* A new directory for this switch's copies. */
 };
@@ -206,10 +213,16 @@ void rollback_finish(const struct deployment *d);
 /* Returns a property of the unit, or "". The next call overwrites it. */
 const char *reload_property(const char *unit, const char *name);
 
-/* Returns whether there is a reload, and its unit, if any, is active. */
+/*
+ * Returns whether a reload would test an edit: the unit is active, or there is
+ * a reload command and no unit.
+ */
 bool reload_can_test_edit(const struct deployment *d);
 
-/* Returns false for a unit that has failed, or that is about to start. */
+/*
+ * Returns whether the unit is stopped or stopping. One that has failed, or is
+ * about to start, does not count.
+ */
 bool reload_service_is_stopped(const struct deployment *d);
 
 /* ---- Steps, which take the deployment ---- */
@@ -222,7 +235,7 @@ void reload_if_due(void *deployment);
 void rollback_commit(void *deployment);
 void notes_collect(void *deployment); /* Sets `deployed` and `notes`. */
 
-/* Returns whether the notes, of any release, name a failed unit. */
+/* Returns whether the notes, from any release, name a failed unit. */
 bool notes_have_failure(const char *notes);
 
 /* Returns whether the notes announce that a failed reload is repeated. */
@@ -242,7 +255,7 @@ int shell_run(const struct deployment *d, const char *command,
 
 /* ---- turn.c ---- */
 
-/* Waits for the source's lock. Returns a handle, or a negative errno. */
+/* Waits for the source's lock (rule 15). Returns a handle, or -errno. */
 int turn_take(struct deployment *d, struct err *err);
 void turn_end(int handle);
 

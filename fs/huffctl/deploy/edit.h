@@ -1,6 +1,7 @@
 /*
- * The record of the edit that this machine has tried last; see rules 11, 15 and
- * 18 in deployment.h. It is written before the switch, and later only
+ * The record of the edit, a change of the source, that this machine has tried
+ * last. Rules 11, 15 and 18 in deployment.h say when an edit is "blamed" for a
+ * failed reload. The record is written before the switch, and later only
  * overwritten or removed, which needs no free space. Like a listing, it has the
  * machine's byte order.
  *
@@ -25,10 +26,11 @@ struct edit {
 	uint64_t contents;
 	uint64_t revision;
 	uint32_t state;
-	uint16_t source_changed;   /* If 0, the record is not published. */
-	uint16_t may_stay_stopped; /* No reload starts a stopped service. */
-	char reason[487];          /* The error of the failed reload. */
-	uint8_t retries; /* Release 0.9.0 has the end of `reason` here. */
+	uint16_t source_changed; /* If 0, the record is not published. */
+	/* The reload must not start a stopped service. */
+	uint16_t may_stay_stopped;
+	char reason[487]; /* The error of the failed reload. */
+	uint8_t retries;  /* In release 0.9.0, the last byte of `reason`. */
 };
 
 /* A missing or damaged record has the state EDIT_NONE. */
@@ -43,10 +45,13 @@ bool edit_is_blamed(const struct edit *edit);
 /* A step that records the staged edit and the service's state, or a retry. */
 void edit_begin(void *deployment);
 
-/* Records d->failure. */
+/* Records that the reload has failed with d->failure. */
 void edit_fail(const struct deployment *d);
 
-/* Ends a trial that has proved nothing. Only an earlier blame stays. */
+/*
+ * Removes the record of an edit whose reload has proved nothing. After a retry,
+ * restores the earlier blame instead.
+ */
 void edit_abandon(void);
 
 /* Abandons an EDIT_TRIED record, unless its switch or reload is still due. */

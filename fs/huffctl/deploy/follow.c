@@ -24,7 +24,10 @@ enum {
 	WITHDRAW_S = 3,
 };
 
-/* The wait before each retry of a blamed edit. A new process begins it anew. */
+/*
+ * The wait before each retry of a blamed edit (deployment.h, rule 18). A
+ * restart of huffctl begins the wait anew.
+ */
 static const uint64_t blame_waits_ms[RETRIES_MAX] = {60 * 1000UL,
 						     3600 * 1000UL};
 
@@ -35,13 +38,13 @@ struct following {
 	uint64_t attempt_ms;
 	uint64_t burst_end_ms; /* UINT64_MAX outside a burst of changes. */
 	uint64_t report_ms;    /* UINT64_MAX if the report is in place. */
-	struct edit blamed;    /* As of the last attempt. */
+	struct edit blamed;    /* The edit record after the last attempt. */
 	uint64_t retry_ms;     /* UINT64_MAX if no retry is left. */
 	bool has_outcome;
 	bool report_fails;
 };
 
-/* The journal takes a line's priority from its prefix. */
+/* Prints an error, with a prefix that sets its priority in the journal. */
 static void log_error(const struct deployment *d, const char *text)
 {
 	const bool is_journal =
@@ -72,7 +75,8 @@ static void await_withdrawal(int signal_number)
 
 /*
  * Forks a child that removes the report however this process ends. The report
- * is ephemeral, but would last as long as the node's session.
+ * is an ephemeral file, but that alone would keep it until the node's session
+ * ends.
  */
 static void withdraw_at_exit(struct deployment *d)
 {
@@ -100,7 +104,7 @@ static void withdraw_at_exit(struct deployment *d)
 	_exit(0);
 }
 
-/* Ignores digits, because a check may print the time and its process ID. */
+/* Compares two errors without their digits: a check may print a time or PID. */
 static bool is_same_problem(const char *a, const char *b)
 {
 	for (;; a++, b++) {

@@ -283,7 +283,8 @@ int item_open_parent(int root, const char *path, const char **name)
 
 static uint64_t copy_contents(const struct item *it, int from, const char *to)
 {
-	static char block[128 * 1024]; /* Stored hashes depend on its size. */
+	/* Stored hashes depend on the size of this block. */
+	static char block[128 * 1024];
 	uint64_t hash = 0;
 	uint64_t room;
 	int fd = -1;

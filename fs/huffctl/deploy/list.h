@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-/* The numbers before `path` are stored as they are; see list.c. */
+/* The fields before `path` go into a stored listing as they are; see list.c. */
 struct item {
 	uint64_t mode; /* Includes the file type. */
 	uint64_t uid;
@@ -18,7 +18,7 @@ struct item {
 	uint64_t size;
 	uint64_t mtime_s;
 	uint64_t mtime_ns;
-	uint64_t stamp; /* Changes with the file. Equal on all nodes. */
+	uint64_t stamp; /* Changes with the file; equal on all nodes. */
 	/* Staging adds the rest. */
 	uint64_t hash; /* Covers the contents or the link's target. */
 	uint64_t revision;
@@ -91,14 +91,14 @@ uint64_t item_copy(const struct item *it, int root, const char *path,
 		   const char *to);
 
 /*
- * Copies a file of the directory from its open parent. Its service may have
- * replaced it since the scan, so this updates the item. `to` may be NULL.
- * Returns false if the file is gone, or cannot be copied.
+ * Copies a file of the deployed directory from its open parent. The service may
+ * have replaced the file since the scan, so this updates the item. `to` may be
+ * NULL. Returns false if the file is gone, or cannot be copied.
  */
 bool item_copy_local(struct item *it, int parent, const char *to);
 
 /* Gives `path` the item's owner, mode and time. */
 void item_set_attributes(const struct item *it, const char *path);
 
-/* After an error, the target is empty. */
+/* Reads a symbolic link. After an error, `target` is empty. */
 void item_read_link(int root, const char *path, char target[PATH_MAX]);

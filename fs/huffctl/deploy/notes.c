@@ -14,7 +14,10 @@
 
 enum { LISTED_MAX = 10 }; /* Notes of each kind in one report. */
 
-/* Reads a file only if its size or mtime differs, to keep idle runs cheap. */
+/*
+ * Returns whether the local file differs from the item. Reads the file only if
+ * its size or mtime differs, to keep idle runs cheap.
+ */
 static bool is_edited(const struct item *it, const struct list *local)
 {
 	const struct item *found = list_find(local, it->path);
@@ -27,7 +30,7 @@ static bool is_edited(const struct item *it, const struct list *local)
 	return !item_is_at(it, local->fd);
 }
 
-/* The note is left out if it does not fit. */
+/* Appends a note and counts it in *n. Omits one that exceeds a limit. */
 static void add_note(char notes[NOTES_MAX], size_t *n, const char *kind,
 		     const char *top, const struct item *it)
 {
@@ -65,7 +68,7 @@ static void note_unit(const char *unit, char notes[NOTES_MAX])
 {
 	const char *state = strdupa(reload_property(unit, "ActiveState"));
 	const size_t len = strlen(notes);
-	/* A unit that systemd restarts for ever is never "failed". */
+	/* A unit that systemd keeps restarting never shows as "failed". */
 	const bool awaits_restart =
 		strcmp(state, "activating") == 0 &&
 		strcmp(reload_property(unit, "Result"), "success") != 0;

@@ -152,8 +152,8 @@ void place_enter(struct deployment *d)
 }
 
 /*
- * Uses an fcntl(2) lock. Children do not inherit those, so a step that hangs in
- * the mount cannot keep this one.
+ * Waits for an fcntl(2) lock on one byte. Children do not inherit such locks,
+ * so a step that hangs in the mount cannot keep this one.
  */
 static void lock_byte(int fd, off_t byte, int wait_ms, const char *subject)
 {
@@ -204,9 +204,9 @@ void place_unlock(const struct deployment *d)
 }
 
 /*
- * A service is identified by its unit's real name, or else by its reload
- * command. Without a writable /run there is no lock. An edit that is wrongly
- * blamed as a result is still retried (deployment.h, rule 18).
+ * Identifies a service by its unit's real name, or else by its reload command.
+ * If /run is not writable, goes on without the lock. That can wrongly blame an
+ * edit, but the edit is then still retried (deployment.h, rule 18).
  */
 int place_lock_service(const struct deployment *d)
 {

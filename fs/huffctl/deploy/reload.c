@@ -38,7 +38,10 @@ bool reload_can_test_edit(const struct deployment *d)
 				     : d->reload[0] != '\0';
 }
 
-/* During a boot or shutdown, a service may fail for lack of a dependency. */
+/*
+ * An edit is not blamed for a reload during a boot or shutdown, when a service
+ * may fail for lack of a dependency.
+ */
 static bool is_booting_or_stopping(void)
 {
 	struct err state = {0};
@@ -64,8 +67,9 @@ static int systemctl(const struct deployment *d, const char *verb,
 }
 
 /*
- * Also compares invocation IDs, because a unit that systemd restarts after each
- * crash is active most of the time.
+ * Checks that the unit keeps running after its reload. It also compares
+ * invocation IDs, because a unit that systemd restarts after each crash is
+ * active most of the time.
  */
 static int check_unit_stays_active(const struct deployment *d, struct err *err)
 {

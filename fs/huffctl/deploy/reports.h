@@ -9,8 +9,8 @@
  *                      "contents" and "blamed"
  *   HASH.lock          empty; its lock gives a machine its turn
  *
- * NODE is the member's ID, and HASH that of the local directory's path, or for
- * the lock that of the source's.
+ * NODE is the member's ID. HASH is the hash of the local directory's path, or
+ * for the lock of the source's path.
  */
 #pragma once
 
@@ -34,7 +34,7 @@ struct reports {
 	struct reports_row rows[REPORTS_ROWS_MAX];
 };
 
-/* These steps write to the mount, but only the files that would change. */
+/* These steps write to the mount, but skip a file that would not change. */
 void reports_register(void *deployment);
 /* Publishes the edit record, or removes the published copy if none is due. */
 void reports_publish_edit(void *deployment);
@@ -44,7 +44,10 @@ void reports_withdraw(void *deployment);   /* Removes the report. */
 void reports_unregister(void *deployment); /* Removes all three files. */
 void reports_create_lock(void *deployment);
 
-/* A step that fails if d->contents is held back (deployment.h, rule 16). */
+/*
+ * A step that fails if another member has published the edit d->contents
+ * (deployment.h, rule 16).
+ */
 void reports_check_edits(void *deployment);
 
 /* Returns the lock's path below the mount, in a static buffer. */

@@ -26,7 +26,10 @@ static bool is_same_file(int a_root, const char *a, int b_root, const char *b)
 	       first.st_ino == second.st_ino;
 }
 
-/* A file that takes the place of a directory displaces its local files too. */
+/*
+ * Returns whether the switch replaces or removes the local path. That includes
+ * the local files in a directory that a file replaces.
+ */
 static bool is_displaced(const char *path, const struct list *staged,
 			 const struct list *base, const struct list *local)
 {
@@ -120,7 +123,10 @@ void rollback_commit(void *deployment)
 	rollback_finish(d);
 }
 
-/* Removes the saved copies of restored files, or each retry would add one. */
+/*
+ * Removes the saved copies of the files that the rollback has restored. Each
+ * retry would otherwise add another copy.
+ */
 static void drop_saved_links(int root)
 {
 	const struct list saved =
@@ -133,7 +139,7 @@ static void drop_saved_links(int root)
 		const int parent = item_open_parent(saved.fd, it->path, &name);
 
 		if (S_ISDIR(it->mode)) {
-			/* Fails for a directory with files. */
+			/* This fails, as intended, unless it is empty. */
 			(void)unlinkat(parent, name, AT_REMOVEDIR);
 		} else if (slash != NULL &&
 			   is_same_file(parent, name, root, slash + 1)) {

@@ -18,7 +18,7 @@
 
 enum { TAIL_MAX = 400, POLL_MS = 10 };
 
-/* The reload scripts come last in PATH, so that they hide no other command. */
+/* Puts the reload scripts last in PATH, so that they hide no other command. */
 static void add_scripts_to_path(void)
 {
 	const char *path = getenv("PATH");
@@ -31,8 +31,8 @@ static void add_scripts_to_path(void)
 }
 
 /*
- * Enters the directory without following a symbolic link. In a sticky parent,
- * the directory's owner could put one in its place.
+ * Enters the directory without following a symbolic link. If its parent is
+ * sticky, the directory's owner could replace it with a link.
  */
 static void enter_directory(const struct deployment *d)
 {
@@ -94,7 +94,10 @@ static void discard_later_output(int fd)
 	}
 }
 
-/* Keeps the end of the output as one line. One read empties the pipe. */
+/*
+ * Adds new output to `tail`, which keeps its end as one line. The buffer is so
+ * large that one read empties the pipe.
+ */
 static void collect(int fd, char tail[TAIL_MAX + 1])
 {
 	static char text[TAIL_MAX + 64 * 1024];

@@ -57,8 +57,9 @@ static bool restrict_to_parent_access(struct item *top, int root,
 }
 
 /*
- * Editors' own files are left out, or typing would reload the service: Vim's
- * swap file, and the link with which Emacs, joe and mcedit lock a file.
+ * Returns whether the item is deployed. Editors' own files are not, or typing
+ * would reload the service: Vim's swap file, and the link with which Emacs, joe
+ * and mcedit lock a file.
  */
 static bool is_copied(const struct item *it)
 {
@@ -195,7 +196,7 @@ static void confirm_removals(const struct deployment *d,
 	if (revision == d->outcome.seen) {
 		return;
 	}
-	/* Unlike a tree in .rev, the live one cannot be pruned. */
+	/* List the live tree, which unlike one in .rev cannot be pruned. */
 	later = stage_list_source(
 		&d->source, control_open(d->source.mount, ".stale", O_RDONLY));
 	if (count_removed(base, &later) != removed_n) {
@@ -258,8 +259,8 @@ const char *stage_path(const char *stage, const struct item *it)
 }
 
 /*
- * Returns 0 for a symbolic link, which has no extended attributes. Its creation
- * shows in the revision of its parent.
+ * Returns the item's revision, or 0 for a symbolic link, which has no extended
+ * attributes. A link's creation shows in the revision of its parent.
  */
 static uint64_t read_revision(const struct list *staged, const struct item *it)
 {
@@ -277,7 +278,10 @@ static uint64_t read_revision(const struct list *staged, const struct item *it)
 	return strtoull(text, NULL, 10);
 }
 
-/* Makes a link into the source relative, so that it works without the mount. */
+/*
+ * If a symbolic link points into the source, makes it relative, so that it
+ * works without the mount.
+ */
 static void redirect_link(const struct deployment *d, struct item *it,
 			  const char *link_path)
 {
@@ -365,7 +369,7 @@ void stage_fetch(void *deployment)
 	LIST_EACH (it, &staged) {
 		const struct item *old = list_find(&base, it->path);
 
-		/* Release 0.8.0 did not redirect links. */
+		/* Fetch links anew: release 0.8.0 did not redirect them. */
 		if (old != NULL && old->stamp == it->stamp &&
 		    !S_ISLNK(it->mode)) {
 			it->hash = old->hash;

@@ -43,8 +43,8 @@ static void digest_source(void *survey)
 
 /*
  * Returns whether the row's report is about the current source, and caches the
- * source's digest. The digest is 0 if the source cannot be listed, as it is in
- * the report of such an attempt.
+ * source's digest. A source that cannot be listed has the digest 0, both here
+ * and in a report.
  */
 static bool check_up_to_date(struct survey *s, const struct reports_row *row)
 {
@@ -131,8 +131,8 @@ static void add_local(const struct deploy_unit *unit, void *reports)
 	d->service = unit->service;
 	(void)snprintf(d->source.mount, PATH_MAX, "%s", r->mount);
 	/*
-	 * Take this from the report. The work directory looks the same for a
-	 * failed reload and a running one.
+	 * Take repeats_reload from the report, because the work directory looks
+	 * the same for a failed reload and a running one.
 	 */
 	d->repeats_reload =
 		row != NULL && notes_have_repeated_reload(row->outcome.notes);
@@ -158,8 +158,8 @@ static void add_all_local(struct reports *r)
 
 /*
  * Waits for current reports from all online members. With `extends`, each new
- * one restarts the wait, because members may take turns. Returns NULL after an
- * error. Owns: the caller releases `digests`.
+ * report restarts the wait, because members may take turns. Returns NULL after
+ * an error. Owns: the caller releases the result's `digests`.
  */
 static struct survey *gather(const char *mount, uint64_t wait_ms, bool extends,
 			     struct err *err)
@@ -263,7 +263,10 @@ bool deploy_diagnose(const char *mount, const struct report *node,
 	struct survey *s;
 	struct err err;
 
-	/* Without deployments, doctor must not wait for the cluster. */
+	/*
+	 * Look in .stale first: without deployments, doctor must not wait for
+	 * the cluster.
+	 */
 	if (mount == NULL || node == NULL || !node->has_quorum ||
 	    control_text(mount, ".stale/" DEPLOY_REPORTS_DIR, unused, NULL) ==
 		    -ENOENT) {

@@ -39,7 +39,7 @@ static void run_locally(void *data)
 	const struct step *step = data;
 
 	is_in_step = true;
-	/* Reopen the closed standard descriptors, which a command needs. */
+	/* Reopen 0 to 2, which deadline_run() closed, for shell commands. */
 	while (step_must_syscall(open("/dev/null", O_RDWR), "open",
 				 "/dev/null") < STDERR_FILENO) {
 	}

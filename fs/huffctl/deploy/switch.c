@@ -110,9 +110,9 @@ static void remove_below(const struct switching *s, const char *top)
 }
 
 /*
- * No system call sets both the owner and the mode. A user who has access before
- * and afterwards must not be refused in between, so the old owner and group
- * stay until after the chmod where that is harmless.
+ * Changes a directory's owner and mode, which no system call does at once. A
+ * user who has access before and afterwards must not be refused in between, so
+ * the old owner and group stay until after the chmod where that is harmless.
  */
 static int change_access(int fd, struct access old, struct access to)
 {
@@ -125,11 +125,14 @@ static int change_access(int fd, struct access old, struct access to)
 	    fchown(fd, to.uid, to.gid) != 0) {
 		return -1;
 	}
-	/* The old owner may have changed the mode meanwhile. */
+	/* Set the mode again: the old owner may have changed it meanwhile. */
 	return fchmod(fd, to.mode & ALLPERMS);
 }
 
-/* `is_final` says that the directory's entries are up to date. */
+/*
+ * Gives a directory its listed owner and mode if `is_final` is set. Otherwise
+ * sets the access for the time in which its entries change (plan/access.h).
+ */
 static void set_access(const struct switching *s, const struct item *it,
 		       bool is_final)
 {
@@ -154,7 +157,10 @@ static void set_access(const struct switching *s, const struct item *it,
 	(void)close(fd);
 }
 
-/* Some services, such as BIND, reload a file only if its mtime has grown. */
+/*
+ * Gives the staged file a newer mtime than the one it replaces. Some services,
+ * such as BIND, reload a file only if its mtime has grown.
+ */
 static void make_newer(const struct switching *s, const struct item *it,
 		       int parent, const char *name)
 {

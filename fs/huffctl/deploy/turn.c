@@ -15,10 +15,13 @@
 
 #include "fs/huffctl/deploy/reports.h"
 
-/* A turn may take two reload timeouts plus this margin. */
+/*
+ * The wait for the lock lasts two reload timeouts plus this margin, because
+ * another machine's turn may take that long.
+ */
 enum { TURN_EXTRA_MS = 30 * 1000 };
 
-/* Sends an errno or 0, and keeps the lock until the channel is shut down. */
+/* Takes the lock, sends an errno or 0, and holds on until the channel ends. */
 static _Noreturn void hold(const struct deployment *d, int channel)
 {
 	int error;
@@ -72,7 +75,10 @@ int turn_take(struct deployment *d, struct err *err)
 	return ends[0];
 }
 
-/* close(2) is not enough: an abandoned step may still have the descriptor. */
+/*
+ * Uses shutdown(2), because close(2) would not end the channel while an
+ * abandoned step still has the descriptor.
+ */
 void turn_end(int handle)
 {
 	(void)shutdown(handle, SHUT_RDWR);

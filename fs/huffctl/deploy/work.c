@@ -9,7 +9,10 @@
 #include "store/base/check.h"
 #include "store/base/file.h"
 
-/* Directories grow by new names, and saved copies need their parents. */
+/*
+ * The space that a switch may need: directories grow by new names, and saved
+ * copies need their parent directories.
+ */
 enum {
 	RESERVE_BYTES = 64 * 1024,
 	RESERVE_FOR_NAME = 512,

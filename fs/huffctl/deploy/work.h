@@ -1,6 +1,7 @@
 /*
- * The entries of a deployment's work directory, which is the current directory
- * of all steps. A listing (list.h) records the progress by its name:
+ * The entries of a deployment's work directory (deployment.h), which is the
+ * current directory of all steps. A listing of the source (list.h) is renamed
+ * as the deployment proceeds, so its name records the progress:
  *
  *   Listing  Means                  After a crash             Becomes
  *   offer    staged                 the directory is intact   next

@@ -19,7 +19,7 @@
 enum {
 	POLL_MS = 50,
 	STALL_MS = 60 * 1000,
-	ELECTION_MS = 3000, /* A member may be without a leader for so long. */
+	ELECTION_MS = 3000, /* How long a member may be without a leader. */
 	ATTEMPT_MS = 6000,  /* The daemon's wait for one silent member. */
 	REPLACE_MS = 12000, /* A member without a quorum answers after 10 s. */
 	MIB = 1024 * 1024,
@@ -66,8 +66,9 @@ static int64_t look_up(struct mount_call *call)
 }
 
 /*
- * Returns true once a learner has caught up. Its role does not show that,
- * because it has the role at once.
+ * Returns true if a read barrier succeeds, which shows that a learner has
+ * caught up. Its role does not show that, because it has the role from the
+ * start.
  */
 bool arrival_can_read(const char *mount)
 {
@@ -92,7 +93,10 @@ static bool has_arrived(const struct layout *layout, const struct report *r)
 	       (layout->mount[0] == '\0' || arrival_can_read(layout->mount));
 }
 
-/* Returns how long to wait without progress. See join_explain(). */
+/*
+ * Returns how long to wait without progress, by the "outlook" of the node's
+ * problem; see join_explain() in cluster/membership/join.h.
+ */
 static uint64_t stall_limit_ms(const struct arrival *a)
 {
 	const char *state = a->report.state;

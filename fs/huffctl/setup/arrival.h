@@ -7,15 +7,16 @@
 struct arrival {
 	/* The caller sets these. */
 	const struct layout *layout;
-	unsigned addresses_n; /* The members that the daemon asks in turn. */
+	unsigned addresses_n; /* How many members the daemon asks in turn. */
 	bool replaces;
 
 	struct report report;
 };
 
 /*
- * Shows the progress, so call progress_begin() first. Gives up once the daemon
- * has had time to ask every member in vain, or after a minute without progress.
+ * Waits for the node, and shows the progress, so call progress_begin() first.
+ * Gives up once the daemon has had time to ask every member in vain, or after a
+ * minute without progress.
  * Errors, with the daemon's reason in `err`: -ETIMEDOUT, -EINTR, and those of
  * reading its status once the daemon has exited or is overdue.
  */

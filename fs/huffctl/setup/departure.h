@@ -6,10 +6,11 @@
 #include "fs/huffctl/setup/layout.h"
 
 enum departure_step {
-	DEPARTURE_NONE,    /* The node is no member. */
-	DEPARTURE_REMOVE,  /* It can remove itself. */
-	DEPARTURE_LAST,    /* The cluster ends with it. */
-	DEPARTURE_UNKNOWN, /* Its cluster may go on listing it. */
+	DEPARTURE_NONE,   /* The node is no member. */
+	DEPARTURE_REMOVE, /* It can remove itself. */
+	DEPARTURE_LAST,   /* The cluster ends with it. */
+	/* It is not removed; its cluster may still list it. */
+	DEPARTURE_UNKNOWN,
 };
 
 struct departure {

@@ -132,7 +132,7 @@ bool deploy_unit_exists(const char *directory)
 	return access(file_of(directory), F_OK) == 0;
 }
 
-/* Removes the quotes of an EnvironmentFile=. Returns false if one is open. */
+/* Unquotes a value like EnvironmentFile=. Returns false for an open quote. */
 static bool unquote(char *value)
 {
 	const char *c = value + strspn(value, " \t");

@@ -13,7 +13,7 @@
 
 #define DEPLOY_UNIT_DIR "/etc/huffleraft-deploy"
 
-/* The file escapes these characters. The two paths must not have any. */
+/* The file escapes these characters. SOURCE and DIR must not contain any. */
 #define DEPLOY_UNIT_SPECIAL "\"\\$`"
 
 enum { DEPLOY_TIMEOUT_MS = 60 * 1000 }; /* The default. */
@@ -40,14 +40,14 @@ int deploy_unit_start(const struct deploy_unit *unit, struct err *err);
 void deploy_unit_stop(const char *directory);   /* Also disables it. */
 void deploy_unit_forget(const char *directory); /* Deletes the file. */
 
-bool deploy_unit_exists(const char *directory); /* Its file. */
+bool deploy_unit_exists(const char *directory); /* Checks for its file. */
 
 /* Returns false if the directory has no valid file. */
 bool deploy_unit_source(const char *directory, char out[PATH_MAX]);
 
 /*
- * Visits this machine's deployments whose source is in `mount`.
- * Errors, after it has visited the others: a file is unreadable or invalid.
+ * Visits this machine's deployments whose source is in `mount`. If a file is
+ * unreadable or invalid, visits the others and then returns an error.
  */
 int deploy_unit_each(const char *mount,
 		     void (*visit)(const struct deploy_unit *unit, void *ctx),

@@ -35,7 +35,7 @@ static void encode(const uint8_t *bytes, size_t len, char *out)
 	*out = '\0';
 }
 
-/* Stops at the first other character. Returns the number of bytes. */
+/* Decodes base64url up to the first other character. Returns the length. */
 static size_t decode(const char *text, uint8_t out[BYTES_MAX])
 {
 	const size_t digits_n = strspn(text, digits);

@@ -24,8 +24,7 @@ struct invitation {
 	struct token token;
 };
 
-/* Writes the addresses with commas between them, as the setting join has them.
- */
+/* Writes the addresses, separated by commas as in the setting `join`. */
 void invitation_list(const struct invitation *invitation,
 		     char out[INVITATION_LIST_MAX]);
 
@@ -39,5 +38,5 @@ void invitation_format(const struct invitation *invitation,
  */
 int invitation_parse(const char *text, struct invitation *out, struct err *err);
 
-/* Prints the command that joins on stdout, and its explanation on stderr. */
+/* Prints the join command on stdout, and its explanation on stderr. */
 void invitation_print(const struct invitation *invitation);

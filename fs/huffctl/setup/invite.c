@@ -1,6 +1,7 @@
 /*
- * The command invite. The daemon only names its token file, so the permissions
- * of that file decide who can invite, and the mount never shows the token.
+ * The command invite. The daemon reveals only the path of its token file. That
+ * file's permissions thus decide who can invite, and the mount never shows the
+ * token.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -12,7 +13,10 @@
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/invitation.h"
 
-/* A witness tells nothing about its token over HTTP, which is public. */
+/*
+ * Reads a witness's token through its configuration. A witness reports only
+ * over HTTP, which is public, and so says nothing about its token.
+ */
 static int read_witness_token(const char *config, struct token *out,
 			      struct err *err)
 {

@@ -29,12 +29,15 @@ struct layout {
 	bool is_learner;
 	bool has_inotify;
 	bool adopts_data; /* The data directory need not be empty. */
-	/* The data directory at layout_pin(); zero if there was none. */
+	/* The data directory that layout_pin() found; zero if none. */
 	struct pin *pin;
 	struct file_id pin_id;
-	struct file_id config_id; /* Of the file from layout_create(). */
+	struct file_id config_id; /* The file that layout_create() wrote. */
 
-	/* The first `len` bytes of one of the paths above, oldest first. */
+	/*
+	 * The files and directories that were created, oldest first. Each is
+	 * the first `len` bytes of one of the paths above.
+	 */
 	struct layout_created {
 		const char *path;
 		int len;
@@ -58,19 +61,22 @@ bool layout_exists(const struct layout *layout);
 /* Returns whether a cluster has begun to add the node. The daemon may run. */
 bool layout_has_cluster(const struct layout *layout);
 
-/* Remembers the directory that is at data_dir now, like layout_create(). */
+/* Remembers which directory is at data_dir now. layout_create() does so too. */
 void layout_pin(struct layout *layout);
 
-/* Returns whether that directory has been hidden or replaced, as by a mount. */
+/*
+ * Returns whether the directory of layout_pin() has been hidden or replaced
+ * since, as by a mount.
+ */
 bool layout_is_covered(const struct layout *layout);
 
 /* Returns whether the data directory holds any file. */
 bool layout_has_data(const struct layout *layout);
 
 /*
- * Takes the settings of the existing configuration file. Exits if it does not
- * have `token`, contradicts `args`, lacks a setting that layout_create()
- * writes, or could found a cluster.
+ * Loads the settings of the existing configuration file. Exits if that file
+ * does not have `token`, contradicts `args`, lacks a setting that
+ * layout_create() writes, or could create a new cluster.
  */
 void layout_load(struct layout *layout, const struct arguments *args,
 		 const struct token *token);

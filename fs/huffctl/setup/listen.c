@@ -64,11 +64,14 @@ static void add_interfaces(struct candidates *c, int family)
 	freeifaddrs(all);
 }
 
-/* Connecting a datagram socket consults the routes, and sends nothing. */
+/*
+ * Adds the local address from which this machine reaches `member`. Connecting a
+ * datagram socket consults the routes, and sends nothing.
+ */
 static void add_source(struct candidates *c, const char *member)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM};
-	/* A temporary IPv6 address, the default, expires within days. */
+	/* Avoid the default, a temporary IPv6 address that expires in days. */
 	const int lasting = IPV6_PREFER_SRC_PUBLIC;
 	struct sockaddr_storage source;
 	socklen_t len = sizeof(source);
@@ -145,7 +148,7 @@ static _Noreturn void reject_address(const char *option, const char *given)
 		   option, given);
 }
 
-/* Only the other machines need to resolve and reach this address. */
+/* Does not resolve the address, which only the other machines need to reach. */
 static void set_advertise(const char *given, struct layout *l)
 {
 	const char *port = strrchr(l->listen, ':') + 1;
@@ -183,7 +186,10 @@ void listen_choose(const struct arguments *args,
 			   "port with --listen",
 			   out, rv == -ENXIO ? "unknown name" : strerror(-rv));
 	}
-	/* Debian lists a machine's own name as 127.0.1.1. */
+	/*
+	 * Refuse a name that means loopback, as a Debian machine's own name
+	 * does with 127.0.1.1.
+	 */
 	if (address_resolved_is_loopback(resolved) &&
 	    !address_is_loopback(out)) {
 		output_die(

@@ -18,7 +18,10 @@ static bool names(const char *config, const char *path)
 	static char text[TEXT_MAX];
 	const struct options *o = &node.options;
 
-	/* Search an invalid file as text, or its node could lose its token. */
+	/*
+	 * If the file is invalid, search its text for the path. Its node could
+	 * otherwise lose its token.
+	 */
 	if (local_node_read(config, &node, NULL) != 0 &&
 	    file_read_text(o->config, text, sizeof(text)) == 0 &&
 	    strstr(text, path) != NULL) {

@@ -1,4 +1,4 @@
-/* What the other nodes of this machine use, so that it is left alone. */
+/* Finds the paths that this machine's other nodes use, to leave them alone. */
 #pragma once
 
 /*

@@ -1,6 +1,6 @@
 /*
- * Starts and stops a node's daemon: through its unit if systemd runs and has
- * that, and otherwise directly.
+ * Starts and stops a node's daemon: through its unit if systemd runs and knows
+ * the unit, and otherwise directly.
  */
 #pragma once
 
@@ -8,22 +8,25 @@
 
 struct service {
 	const struct layout *layout;
-	const char *unit; /* NULL without one. */
+	const char *unit; /* NULL if systemd is not used. */
 };
 
-/* The unit reads only the system's configuration, so --config rules it out. */
+/*
+ * Returns the unit for the node, or "" with --config, because the unit reads
+ * only the system's configuration.
+ */
 static inline const char *service_unit_for(const struct arguments *args)
 {
 	return args->config == NULL ? "huffleraft.service" : "";
 }
 
-/* `unit` may be "". */
+/* Uses `unit` if systemd knows it. `unit` may be "". */
 void service_init(struct service *out, const struct layout *layout,
 		  const char *unit);
 
 /*
- * Mounts the disks that a start of the unit would, or exits. One of them may
- * hold an old node.
+ * Mounts the disks that starting the unit would mount, or exits. One of them
+ * may hold the data of an old node.
  */
 void service_mount_disks(const struct service *service);
 
@@ -37,9 +40,9 @@ bool service_has_other_data(const struct service *service, const char *usual,
 			    bool is_given);
 
 /*
- * Makes the node a cluster of one, in a run of the daemon that ends at once. No
- * configuration or lasting process thus has --bootstrap, which could found a
- * second cluster after a loss of the data. Errors: as service_start().
+ * Makes the node a cluster of one, in a run of the daemon that ends at once. So
+ * --bootstrap stays in no configuration and no running process, where it could
+ * create a second cluster after a loss of the data. Errors: as service_start().
  */
 int service_bootstrap(const struct service *service, struct err *err);
 
@@ -50,7 +53,7 @@ int service_bootstrap(const struct service *service, struct err *err);
 int service_redirect(const struct service *service, const char *members,
 		     bool replaces, struct err *err);
 
-/* Stops that daemon, so that those options do not last. */
+/* Stops the daemon of service_redirect(), so that its options do not last. */
 void service_end_redirection(const struct service *service);
 
 /*
@@ -72,21 +75,22 @@ void service_stop(const struct service *service);
 /* Stops the new node and exits, if a mount has covered its data directory. */
 void service_exit_if_covered(const struct service *service);
 
-/* Returns the value of a property of the unit, which must exist, or "". */
+/* Returns a property of the unit, or "" on failure. The unit must exist. */
 const char *service_show(const struct service *service, const char *property,
 			 struct err *out);
 
-/* Returns true if systemd shows that the unit is not ordered after a mount. */
+/* Returns true if systemd shows that the unit does not wait for `mount`. */
 bool service_starts_before(const struct service *service, const char *mount);
 
 /* Says what starts the daemon after a boot, unless systemd does. */
 void service_explain(const struct service *service);
 
 /*
- * Runs a program that limits its own time. Even if it succeeds, `err` gets its
- * exit status and the last line of its output that is no hint at --help.
+ * Runs a program and waits for it, so the program must limit its own time. Even
+ * on success, `err` gets the exit status and the last line of output, apart
+ * from a hint at --help.
  */
 int service_run(const char *const *argv, struct err *err);
 
-/* Prefers the daemon of this huffctl's installation or build directory. */
+/* Returns the daemon's path, preferably beside this huffctl's executable. */
 const char *service_daemon(char out[PATH_MAX]);

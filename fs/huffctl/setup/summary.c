@@ -20,7 +20,10 @@ static bool is_connecting(const struct report *r)
 	return false;
 }
 
-/* A node can catch up before it has tried to reach the other followers. */
+/*
+ * Waits briefly until the node has tried to reach all members. It can catch up
+ * before it has tried the other followers.
+ */
 static void await_connections(struct arrival *a)
 {
 	struct err ignored;

@@ -15,7 +15,8 @@ enum { UNIT_MAX = 2 * NAME_MAX, TIMEOUT_STATUS = 124 };
 struct names {
 	char timer[UNIT_MAX];
 	char service[UNIT_MAX];
-	char success[sizeof(BACKUP_JOBS_DIR) + UNIT_MAX]; /* backup/jobs.h */
+	/* The file that records a success; see backup/jobs.h. */
+	char success[sizeof(BACKUP_JOBS_DIR) + UNIT_MAX];
 };
 
 /* Returns false if the node has no unit. */
@@ -42,7 +43,8 @@ void timer_enable(const struct service *service)
 	struct names names;
 
 	if (find_names(service, &names)) {
-		(void)unlink(names.success); /* It may be an earlier node's. */
+		/* Delete the record of an earlier node's backups. */
+		(void)unlink(names.success);
 		(void)RUN(NULL, "systemctl", "enable", "--now", names.timer);
 	}
 }
@@ -58,7 +60,7 @@ void timer_disable(const struct service *service)
 	}
 }
 
-/* systemctl quotes an assignment that has a space. */
+/* Prints the unit's BACKUP_DIR, which systemctl quotes if it has a space. */
 static void print_directory(const char *unit)
 {
 	struct err shown;

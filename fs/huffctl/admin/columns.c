@@ -61,8 +61,7 @@ static const char *cell(const json_t *row, size_t column)
 	return json_string_value(json_array_get(row, column));
 }
 
-/* Gives each column its full width, and narrows the gaps if that is too wide.
- */
+/* Gives each column its full width, and narrows the gaps if they do not fit. */
 static struct layout measure(const struct column *columns, const json_t *rows)
 {
 	struct layout layout = {0};

@@ -1,7 +1,7 @@
 /*
  * Prints tables and sentences for a width of 80 columns, and omits nothing. All
- * text must be safe for a terminal. A byte counts as a column, which is never
- * too little.
+ * text must be safe for a terminal. Each byte counts as one column, so text in
+ * UTF-8 may wrap early, but never late.
  */
 #pragma once
 
@@ -32,8 +32,8 @@ void columns_print(const struct page *page, const struct column *columns,
 		   const json_t *rows);
 
 /*
- * Completes a line that has `indent` columns, and indents further lines alike.
- * Lines break at a space, if possible outside quotation marks. A word that is
- * too long continues on the next line after a backslash.
+ * Prints `text` on a line that already has `indent` columns, and indents
+ * further lines as far. Lines break at a space, if possible outside quotation
+ * marks. A word that is too long continues on the next line after a backslash.
  */
 void columns_wrap(const struct page *page, int indent, const char *text);

@@ -102,7 +102,10 @@ static const char *name_of(unsigned which)
 	return setting_specs[which].option;
 }
 
-/* The report gives an automatic size of the history as unknown. */
+/*
+ * Returns the member's setting. An automatic size of the history, which the
+ * report gives as unknown, becomes 0.
+ */
 static int64_t value_at(const struct report_member *m, unsigned which)
 {
 	const bool is_auto = which == SETTING_HISTORY_BYTES &&
@@ -204,7 +207,7 @@ static json_t *describe(const struct report *report, unsigned which,
 	return row;
 }
 
-/* Does the same for a mode, which members do not tell each other. */
+/* Like describe(), for a mode. Members do not tell each other their modes. */
 static json_t *describe_mode(const struct report *report, unsigned which,
 			     bool as_json)
 {
@@ -216,7 +219,7 @@ static json_t *describe_mode(const struct report *report, unsigned which,
 	const char *source = report->is_stored[which] ? "cluster" : "default";
 	const char *member = NULL;
 
-	/* A daemon of release 0.6.0 does not report its own settings. */
+	/* Release 0.6.0 does not report is_own, so infer it from the value. */
 	if (report->is_own[which] || (value && !report->is_stored[which])) {
 		source = "option";
 		member = report_label(find_self(report));
@@ -301,7 +304,7 @@ static const struct report *prepare(const char *mount, enum setting which)
 	}
 	rv = control_catch_up(mount, &err);
 	report = control_load(mount);
-	/* A node without a cluster has version 0. */
+	/* Skip version 0, which means that the node has no cluster. */
 	if (report->cluster_version != 0 &&
 	    report->cluster_version < setting_version(which)) {
 		output_die(

@@ -13,7 +13,8 @@
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/output.h"
 
-enum { CATCH_UP_MS = 60 * 60 * 1000 }; /* It may have to copy a database. */
+/* The time for a member to catch up, which may mean copying the database. */
+enum { CATCH_UP_MS = 60 * 60 * 1000 };
 
 #define LEARNER_PREFIX "learner@"
 

@@ -16,14 +16,14 @@
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/output.h"
 
-/* Longer than a check and a reload with the default request timeout. */
+/* This exceeds a check plus a reload, with the default request timeout. */
 enum { RELOAD_TIMEOUT_S = 120 };
 
 #define RESTART "restart it, for example with systemctl restart huffleraft"
 
 /*
- * Returns the daemon's process group, which its keeper leads unless a script
- * runs it with -f.
+ * Returns the process ID of a witness's keeper. That is the daemon's process
+ * group, which the keeper leads unless a script runs it with -f.
  */
 static pid_t find_witness_keeper(const struct local_node *node)
 {

@@ -54,7 +54,7 @@ static json_t *health_cell(const struct report *report,
 	if (strcmp(member->role, "standby") == 0) {
 		return json_string("catching-up");
 	}
-	/* This node cannot tell which side of a difference is the wrong one. */
+	/* Flag every member: this node cannot tell which side is wrong. */
 	if (report_has_problem(report, PROBLEM_MEMBER_DIFFERS)) {
 		return json_string("member-differs");
 	}
@@ -98,7 +98,7 @@ static void print_members(const struct page *page, const struct report *report,
 
 void table_print_members(const struct page *page, const struct report *report)
 {
-	/* Only a terminal gets reasons: a script would take one for a row. */
+	/* Only a terminal gets reasons, which a script would read as rows. */
 	print_members(page, report, page->must_fit);
 }
 

@@ -18,8 +18,9 @@
 
 enum {
 	POLL_US = 50 * 1000,
-	STALL_MS = 30 * 1000,      /* Without progress on any member. */
-	TOTAL_MS = 60 * 60 * 1000, /* Other checks may keep replacing ours. */
+	STALL_MS = 30 * 1000, /* The longest wait without any progress. */
+	/* The whole wait, as other checks may keep replacing ours. */
+	TOTAL_MS = 60 * 60 * 1000,
 	FIELD_MAX = 24,
 };
 
@@ -207,8 +208,8 @@ static void print_table(const struct answers *all,
 }
 
 /*
- * Advises to remove all faulty members first, or a faulty leader could pass its
- * tree on to a replacement.
+ * Advises removing all faulty members before replacing any. A faulty leader
+ * could otherwise pass its tree on to a replacement.
  */
 static void print_remedy(const struct answers *all,
 			 const struct answer *reference)

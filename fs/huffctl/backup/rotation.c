@@ -2,11 +2,11 @@
  * The command `snapshot rotate`: adds a backup to a directory, and only then
  * deletes older ones.
  *
- * A file counts as ours if its name is the one that its header yields, so a
- * renamed copy is safe. A truncated copy does not count, or it would displace a
- * complete backup. Backups are ordered by their log index, because a clock can
- * jump. Those of other clusters stay: a node that has lost its data and founded
- * an empty cluster must not displace them.
+ * A file counts as one of our backups only if its name matches its header, so a
+ * renamed copy is never deleted. A truncated copy does not count, or it would
+ * displace a complete backup. Backups are ordered by their Raft log index,
+ * because a clock can jump. Backups of other clusters stay: a node that has
+ * lost its data and created an empty cluster must not displace them.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -98,8 +98,9 @@ static int identify(const struct rotation *r, const char *name,
 }
 
 /*
- * A failure is only a warning. The caller might otherwise try again and again,
- * and so replace all older backups with those of one hour.
+ * Only warns if the file cannot be deleted. After an error, the caller might
+ * take backup after backup, and so replace all older ones with those of one
+ * hour.
  */
 static void delete_file(const struct rotation *r, const char *name)
 {

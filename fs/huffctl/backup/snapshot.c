@@ -41,7 +41,7 @@ struct pass {
 	const char *in_name;
 	FILE *copy; /* Optional; receives the bytes. */
 	const char *copy_name;
-	struct backup_target target;  /* Of the copy. Zeroed: no limit. */
+	struct backup_target target; /* Limits the copy; zeroed for no limit. */
 	struct backup_loader *loader; /* Optional; receives the records. */
 	struct backup_header header;  /* The result. */
 };
@@ -64,7 +64,7 @@ static int pass_step(struct pass *pass, struct backup_reader *reader,
 				      : file_error(err, pass->in_name, -errno);
 	}
 	if (n == 0) {
-		/* Ctrl-C may be why the writer of a pipe has ended. */
+		/* Check for Ctrl-C, which may have ended a pipe's writer. */
 		rv = progress_report(pass->activity, part, err);
 		return rv != 0 ? rv
 			       : backup_reader_finish(reader, &pass->header,
@@ -176,7 +176,7 @@ static int save_to_file(struct pass *pass, int dir, const char *file,
 	    (fsync(fd) != 0 || renameat(dir, temporary, dir, name) != 0)) {
 		rv = file_error(err, file, -errno);
 	}
-	/* The file is synced, or about to be removed. */
+	/* No error matters: the file is synced, or about to be removed. */
 	(void)fclose(pass->copy);
 	if (rv != 0) {
 		(void)unlinkat(dir, temporary, 0);
@@ -378,7 +378,10 @@ int snapshot_restore(const struct arguments *args)
 	struct err err = {.text = ""};
 	struct datadir datadir;
 
-	/* Open it first: the directory's owner may not be able to read it. */
+	/*
+	 * Open the backup before switching to the directory's owner, who may
+	 * not be able to read it.
+	 */
 	output_check(open_input(&pass, args->operand, &err), &err);
 	output_check(new_cluster_act_as_owner(args->data_dir, &err), &err);
 	progress_begin();

@@ -60,7 +60,10 @@ static bool history_needs_share(const struct report *r, uint64_t share)
 {
 	const struct report_history *h = &r->history;
 
-	/* With less than the share free, the history has given up the rest. */
+	/*
+	 * If less than `share` is free, the history has already given up what
+	 * it held beyond its limit.
+	 */
 	return h->is_automatic && !h->is_off &&
 	       (r->used_bytes > h->max_bytes ||
 		(h->bytes > h->max_bytes && r->free_bytes >= (int64_t)share));

@@ -4,12 +4,12 @@
  * Inside the mount, a backup would be lost with the cluster, and each would
  * contain the earlier ones. On the node's disk, it has to leave free:
  *
- * 1. What doctor says that the node may need. That also covers the space below
- *    which the history shrinks.
+ * 1. The space that huffctl doctor says the node may need. That also covers the
+ *    space below which the history shrinks.
  * 2. A quarter of the disk, if the history holds more than its automatic limit
- *    or a removal could make it do so; see store/history/budget.c. A tree
- *    within that limit needs no quarter, so its backups go on when the disk is
- *    fuller.
+ *    or a removal could make it do so. The history may exceed that limit only
+ *    while a quarter is free (store/history/budget.c). A tree within the limit
+ *    needs no quarter, so its backups go on when the disk is fuller.
  */
 #pragma once
 
@@ -21,7 +21,7 @@
 
 struct backup_target {
 	char dir[PATH_MAX];
-	uint64_t needed_bytes; /* 0 on another disk. */
+	uint64_t needed_bytes; /* 0 if `dir` is not on the node's disk. */
 	const char *needed_by;
 };
 

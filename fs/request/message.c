@@ -10,7 +10,7 @@ static _Thread_local struct {
 	const void *bytes;
 	size_t len;
 	struct saved_request queued;
-	uint32_t opcode; /* 0 once it is taken. */
+	uint32_t opcode; /* 0 after message_take_opcode(). */
 } current;
 
 void message_begin(const void *bytes, size_t len, struct saved_request queued)

@@ -1,7 +1,7 @@
 /*
- * Gives a handler the kernel's message, which libfuse hides. A request that may
- * wait indefinitely keeps a copy, so that the next daemon can process it again
- * after a reload.
+ * Gives a handler the raw bytes of the kernel's request (the "message"), which
+ * libfuse hides. A request that may wait indefinitely keeps a copy of them, so
+ * that the next daemon can process the request again after a reload.
  *
  * Thread: any.
  */

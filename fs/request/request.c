@@ -2,9 +2,10 @@
  * Runs the steps of FUSE requests, and cancels interrupted waits.
  *
  * The node may complete a request on another thread as soon as it is submitted.
- * But the interrupt callback can be registered only after that, or an interrupt
- * would find nothing to cancel. The completion and the submitting thread
- * therefore both call arrive(), and the second of them runs the next step.
+ * But the submitting thread still needs the request: it must register the
+ * interrupt callback after submitting, or an interrupt would find nothing to
+ * cancel. Both threads therefore call arrive(), and the second to do so runs
+ * the next step.
  *
  * libfuse calls the interrupt callback with its own lock held, possibly while
  * another thread replies. So the callback receives a request ID instead of a
@@ -285,7 +286,7 @@ void request_yield(struct request *r, request_step step)
 	workqueue_yield(&r->requests->workqueue, &r->work);
 }
 
-/* Returns true for the second of the two callers, which runs the step. */
+/* Counts one of the two arrivals. The last gets true, and runs the step. */
 static bool arrive(struct request *r)
 {
 	return atomic_fetch_sub(&r->arrivals_left, 1) == 1;
@@ -327,7 +328,7 @@ static void park_on_node(struct request *r, request_step step)
 	r->proposal.request_id = r->id;
 }
 
-/* Runs the step on this thread if the other side has already arrived. */
+/* Runs the step here if the other thread has already called arrive(). */
 static void arrive_and_run(struct request *r)
 {
 	if (arrive(r)) {
@@ -355,8 +356,9 @@ void request_record_barrier(struct request *r, const struct inode *found)
 }
 
 /*
- * While read barriers pass at once, as under a lease, nothing is recorded.
- * Reusing a barrier would cost a read of /proc, which is slower.
+ * Records nothing while read barriers pass at once, as under a read lease.
+ * Reusing a barrier needs a read of /proc, which is then slower than passing a
+ * new one.
  */
 void request_record_create(struct request *r)
 {
@@ -373,8 +375,9 @@ bool requests_node_is_unjoined(struct requests *requests)
 }
 
 /*
- * Every path to a control file needs the attributes of the root, so a node
- * outside a cluster reports its own without waiting.
+ * Returns true for a GETATTR of the root on a node that is in no cluster. Such
+ * a request is answered without waiting, because every path to a control file
+ * needs the root's attributes.
  */
 static bool is_unjoined_root(const struct request *r)
 {
@@ -388,8 +391,9 @@ static void run_step_cb(void *work)
 }
 
 /*
- * The step reads the database, which the loop and the apply thread must not do.
- * It therefore runs after this thread has left that role, or on the work queue.
+ * Ends the wait for a read barrier. The next step reads the database, which a
+ * thread must not do while it acts as the loop or the apply thread. So the step
+ * runs once this thread has left that role, or else on the work queue.
  */
 static void request_barrier_cb(struct read_barrier *barrier, int status)
 {
@@ -490,8 +494,8 @@ static void request_proposal_cb(struct proposal *proposal, int status,
 }
 
 /*
- * Attributes the command to its user, where one is known. The kernel names none
- * when it writes back mapped pages (COMMAND_NO_EXTEND).
+ * Records in the command which user made it, if that is known. The kernel names
+ * no user when it writes back mapped pages (COMMAND_NO_EXTEND).
  */
 static void set_caller(struct request *r)
 {
@@ -505,9 +509,10 @@ static void set_caller(struct request *r)
 }
 
 /*
- * Returns whether the kernel may have resolved this change's path in the local,
- * outdated tree. The change must then fail at once: if it waited for the
- * quorum, the path could belong to another file by then.
+ * Returns true if the kernel may have resolved this change's path through stale
+ * reads, which the node serves without a quorum. The change must then fail at
+ * once: if it waited for the quorum, the path could belong to another file by
+ * then.
  */
 static bool may_follow_stale_lookup(const struct request *r)
 {
@@ -619,7 +624,10 @@ static void request_change_cb(void *ctx, int status)
 {
 	struct request *r = ctx;
 
-	/* The leader may still make a change that the shutdown cancelled. */
+	/*
+	 * A shutdown cancels only the wait: the leader may still make the
+	 * change, so report an unknown outcome.
+	 */
 	if (status == -EINTR && atomic_load(&r->requests->closing)) {
 		status = -ETIMEDOUT;
 	}
@@ -725,7 +733,10 @@ void request_record_error(struct request *r, int status)
 		/* A lookup before a change failed (request_read_status()). */
 		call.verb = VERB_CHANGE;
 	}
-	/* A write has a name if it creates its file. */
+	/*
+	 * Report the name if the call has no inode, or a write creates the
+	 * file.
+	 */
 	if (c->name_len > 0 && (r->ino == 0 || r->verb == VERB_WRITE)) {
 		call.ino = c->parent;
 		call.name = c->name;

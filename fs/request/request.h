@@ -1,17 +1,20 @@
 /*
  * The life of one FUSE request, from its arrival to its reply.
  *
- * A handler allocates a request and runs it as a chain of steps. Between two
- * steps the request waits for a read barrier, a proposal or another request.
- * The running step owns the request, and the last step replies and frees it.
+ * A handler allocates a request and runs it as a chain of "steps", which are
+ * callbacks. Between two steps the request holds no thread, and waits for a
+ * read barrier, a proposal or another request. The running step owns the
+ * request, and the last step replies and frees it. A "background" request is
+ * one that the daemon makes itself, so the kernel gets no reply.
  *
  * The kernel sends an interrupt for any signal, even one that the program
  * handles. A local file system would not return EINTR then, and few programs
  * expect it from open(2) or rename(2). An interrupted request is therefore
- * cancelled at once only if its process is dying, since that cannot exit
- * without a reply. Otherwise it is cancelled after INTERRUPT_GRACE_MS, unless
- * it may already be in the log. The kernel reports only the first signal, so
- * requests_tick() keeps checking whether the process is dying.
+ * cancelled at once only if its process is dying, because the process cannot
+ * exit without a reply. Other interrupted requests are cancelled after
+ * INTERRUPT_GRACE_MS, unless their command may already be in the Raft log. The
+ * kernel reports only the first signal, so the periodic requests_tick() keeps
+ * checking whether the process is dying.
  */
 #pragma once
 
@@ -79,9 +82,10 @@ struct requests {
 typedef void (*request_step)(struct request *r, int status);
 
 /*
- * Cancels a wait. `cb` receives a request ID and no pointer, because the wait
- * may end on another thread at the same time. `abandon` is as for
- * node_cancel().
+ * A function that cancels a wait. `cb` receives the request's ID instead of a
+ * pointer, because another thread may end the wait and free the request at the
+ * same time. `abandon` is true if even a command that was already sent is to be
+ * given up; see node_cancel().
  */
 struct request_cancel {
 	void (*cb)(void *ctx, uint64_t id, bool abandon);
@@ -90,7 +94,7 @@ struct request_cancel {
 
 /* A handler with further arguments embeds this as its first member. */
 struct request {
-	struct work work;     /* Links it into the work queue or a wait list. */
+	struct work work;     /* For the work queue or a wait list. */
 	struct request *next; /* In requests->truncations. */
 	struct read_barrier barrier;
 	struct proposal proposal; /* Its command holds the arguments. */
@@ -98,7 +102,10 @@ struct request {
 	fuse_req_t req; /* NULL for a background request. */
 	enum verb verb; /* The operation, as .error names it. */
 	request_step step;
-	/* Runs after a wait whose own function occupies `step`. */
+	/*
+	 * Where a function that waits keeps the handler's next step, while that
+	 * function's own callback occupies `step`.
+	 */
 	request_step resume;
 	/*
 	 * Optional. Called when the proposal ends, with `status` and `value`
@@ -111,9 +118,10 @@ struct request {
 	bool confirmed;       /* Covered by a read barrier. */
 	bool reuses_barrier;  /* Shares an earlier request's barrier. */
 	bool must_be_current; /* The read must never be stale. */
-	bool rejected; /* By the state machine; a retry would fail too. */
+	bool rejected; /* The state machine refused it, and would again. */
 	enum caller_intent intent; /* Known once a barrier has timed out. */
-	_Atomic int arrivals_left; /* The step runs when this reaches 0. */
+	/* Counts down in arrive(); the step runs when it reaches 0. */
+	_Atomic int arrivals_left;
 
 	/* Cancellation; guarded by requests->lock while is_watched. */
 	uint64_t id;
@@ -157,8 +165,9 @@ static inline void *pointer_from_u64(uint64_t number)
 }
 
 /*
- * `reuses_barriers` must be false if the kernel caches attributes. The work
- * queue calls tick(ctx) periodically.
+ * `reuses_barriers` lets the requests of one system call share a read barrier,
+ * and must be false if the kernel caches attributes. The work queue calls
+ * tick(ctx) periodically; other files call that "the tick".
  */
 void requests_init(struct requests *requests, struct last_errors *last_errors,
 		   bool reuses_barriers, void (*tick)(void *ctx), void *ctx);
@@ -168,8 +177,9 @@ void requests_fini(struct requests *requests);
 void requests_attach(struct requests *requests, struct node *node);
 
 /*
- * Returns the mount's state. A handler can reach no other request without it,
- * so its first call also starts the metrics of the thread's current message.
+ * Returns the mount's shared state. Every handler needs that state, so the
+ * first call for a kernel request also starts to time the request for the
+ * metrics.
  */
 struct requests *requests_of(fuse_req_t req);
 
@@ -208,17 +218,19 @@ void request_read_barrier(struct request *r, request_step step);
  */
 void request_reuse_barrier(struct request *r, uint64_t ino);
 void request_record_barrier(struct request *r, const struct inode *found);
-/* Lets the committed CREATE of r->inode stand in for a read barrier. */
+/* Lets the GETATTR that follows the CREATE of r->inode skip its barrier. */
 void request_record_create(struct request *r);
 
 /* Sets r->intent, and returns whether the caller is about to change a file. */
 bool request_precedes_change(struct request *r);
 
 /*
- * Maps a read barrier's status to the status of the read. An uninitialised node
- * serves its empty tree, so it gets 0. A timeout in the lookup that precedes a
- * modification becomes -EROFS, because that change was certainly not applied.
- * But a read that may be stale gets 0 after a timeout.
+ * Returns the status with which a read continues after its read barrier ended
+ * with `status`:
+ * - 0 if the node has no data yet, because it then serves its empty tree;
+ * - 0 after a timeout, if the read is allowed to be stale;
+ * - -EROFS after a timeout in the lookup that precedes a modification, because
+ *   that change was certainly not applied.
  */
 int request_read_status(struct request *r, int status);
 
@@ -226,10 +238,10 @@ int request_read_status(struct request *r, int status);
  * Proposes r->proposal.command. The step gets the proposal's error or the
  * command's result code, and may run on the loop or the apply thread.
  *
- * The apply thread copies truncated data to the history. Large truncations are
- * therefore proposed one at a time, and other changes overtake those that wait.
- * For a truncation this reads the database, and uses r->resume and
- * r->result_cb.
+ * A large truncation keeps the apply thread busy, which copies the truncated
+ * data to the history. Such truncations are therefore proposed one at a time,
+ * and other changes overtake those that wait. For a truncation, this function
+ * reads the database and overwrites r->resume and r->result_cb.
  */
 void request_propose(struct request *r, request_step step);
 
@@ -243,9 +255,11 @@ void request_post(struct request *r, request_step step, int status);
 void request_yield(struct request *r, request_step step);
 
 /*
- * request_park() prepares a wait that `cancel` can end by its `id`. The step
- * runs on the work queue once both request_watch() and request_wake() have been
- * called, in either order. Neither caller may use `r` afterwards.
+ * Together these make a request wait without holding a thread. request_park()
+ * prepares the wait, which `cancel` can end by its `id`. The waiting side then
+ * calls request_watch(), which enables interrupts, and the other side calls
+ * request_wake(). The step runs on the work queue after both calls, in either
+ * order. Neither side may use `r` after its call.
  */
 void request_park(struct request *r, request_step step, uint64_t id,
 		  struct request_cancel cancel);
@@ -274,7 +288,7 @@ void request_reject(fuse_req_t req, enum verb verb, uint64_t ino,
  */
 int request_ino_status(int status);
 
-/* Does the same for a call on a name, but only if `parent` no longer exists. */
+/* Maps -ENOENT to -ESTALE for a call on a name, if `parent` is gone. */
 int request_name_status(const struct request *r, uint64_t parent, int status);
 
 /* Explains an error in .error, without a reply. */
@@ -287,8 +301,8 @@ void request_reply(struct request *r, int status);
 void requests_tick(struct requests *requests);
 
 /*
- * Makes the tick end the waits for a membership change with -ETIMEDOUT, so that
- * the mount can stop. The change itself continues. node_leave() limits the
- * waits of reads and writes.
+ * Prepares for a stop of the mount: from now on, requests_tick() ends each wait
+ * for a change of members with -ETIMEDOUT. The change itself continues. The
+ * waits of reads and writes are limited by node_leave() instead.
  */
 void requests_shutdown(struct requests *requests);

@@ -15,16 +15,16 @@
 #define MIB ((size_t)1 << 20)
 
 /*
- * The sizes of the pools, for ordinary and for privileged users. Even when
- * full, the halved ordinary pools must fit into the lowest memory limit that
- * rlimits.c accepts.
+ * The sizes of the pools, for ordinary and for privileged users. They are
+ * halved under a low memory limit. The halved ordinary pools, even when full,
+ * must fit into the lowest limit that rlimits.c accepts.
  */
 static const size_t pools[SHARE_KINDS][2] = {
 	[SHARE_HANDLES] = {64 * KIB, 128 * KIB},
 	[SHARE_LOCK_OWNERS] = {64 * KIB, 256 * KIB},
 	/*
-	 * Root has no limit, because the kernel writes mapped pages back as
-	 * root and cannot retry.
+	 * Privileged users have no limit on changes, because the kernel writes
+	 * mapped pages back as root and cannot retry a refusal.
 	 */
 	[SHARE_CHANGES] = {128 * MIB, SIZE_MAX},
 	[SHARE_CONTROL] = {16 * MIB, 64 * MIB},

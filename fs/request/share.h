@@ -1,10 +1,11 @@
 /*
  * Bounds the memory that each user can make the daemon hold.
  *
- * Each kind of resource has a pool, and a user may hold as much of it as
- * remains free. One user can thus take half of a pool, the next a quarter, and
- * so on: users who take all they can still leave something for the others.
- * Root and the daemon's user have pools of their own.
+ * Each kind of resource has a pool. A user's "share" is what that user may
+ * hold: no more than remains free in the pool afterwards. One user can thus
+ * take half of a pool, the next a quarter, and so on, so users who take all
+ * they can still leave something for the others. Root and the daemon's user are
+ * "privileged", and draw from separate pools.
  *
  * An object that holds a resource embeds a struct charge, and clears it when it
  * is freed.
@@ -25,7 +26,7 @@ enum share_kind {
 	SHARE_LOCK_OWNERS, /* Pairs of a handle and an owner that used it. */
 	SHARE_CHANGES,     /* Bytes of the changes that await their result. */
 	SHARE_CONTROL,     /* Bytes of open control files, except .error. */
-	SHARE_ERROR,       /* The same for .error, which explains a refusal. */
+	SHARE_ERROR,       /* Bytes of .error, which explains refusals. */
 	SHARE_COOKIES,     /* Bytes of readdir cookies. */
 	SHARE_KINDS,
 };
@@ -35,10 +36,10 @@ struct share_user;
 struct shares {
 	/* Constant. */
 	uid_t daemon_uid;
-	size_t divisor; /* Of the pools' sizes: 2 if memory is limited. */
+	size_t divisor; /* Divides the pools: 2 if memory is limited. */
 
 	struct mutex lock;
-	struct share_user *users GUARDED_BY(lock);    /* Those who hold any. */
+	struct share_user *users GUARDED_BY(lock);    /* Users with a charge. */
 	size_t used[2][SHARE_KINDS] GUARDED_BY(lock); /* [1]: privileged. */
 };
 

@@ -116,8 +116,9 @@ static int get_expiry(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 }
 
 /*
- * Finds the time of a revision. If only a named point keeps its tree, the time
- * of that point is the best that is known.
+ * Finds the time at which the tree reached `revision`. If the history keeps
+ * that tree only as a named point, the time of the point is the best that is
+ * known.
  */
 static int find_tree_time(struct history *h, uint64_t revision, int64_t *out)
 {
@@ -134,7 +135,8 @@ static int find_tree_time(struct history *h, uint64_t revision, int64_t *out)
 	if (rv != -ENODATA && rv != -ENOMSG) {
 		return rv;
 	}
-	missing = rv == -ENOMSG ? -ENODATA : -ESTALE; /* A gap has no times. */
+	/* The history keeps no times for revisions inside a gap (-ENOMSG). */
+	missing = rv == -ENOMSG ? -ENODATA : -ESTALE;
 	rv = history_list_hours(h, &hours, &n);
 	*out = INT64_MAX;
 	for (uint32_t i = 0; i < n; i++) {
@@ -274,7 +276,10 @@ int builtin_xattr_rewrite(struct request *r, enum builtin_xattr xattr)
 	if (is_expiry(xattr)) {
 		return rewrite_expiry(r, xattr);
 	}
-	/* Only an attribute that is stored as plain data can be changed. */
+	/*
+	 * These names are read-only, unless an attribute was stored under one
+	 * as plain data. So a set may replace an attribute, but not create one.
+	 */
 	c->flags |= sets ? COMMAND_XATTR_REPLACE : 0;
 	return 0;
 }

@@ -3,8 +3,9 @@
  * file's state and not stored. listxattr(2) omits them, so copies of a file do
  * not receive them.
  *
- * An attribute that was stored under such a name below CLUSTER_VERSION_EVENTS
- * remains plain data, and hides the computed one until it is removed.
+ * Below CLUSTER_VERSION_EVENTS, users could store ordinary attributes under
+ * these names. Such an attribute remains plain data, and hides the computed one
+ * until it is removed.
  *
  * Thread: any that may read the store.
  */
@@ -33,8 +34,8 @@ enum builtin_xattr builtin_xattr_find(const char *name);
 bool builtin_xattr_always_exists(struct fs *fs, enum builtin_xattr xattr);
 
 /*
- * Computes a value for the store's inode `ino`, or for the kernel's under .rev,
- * and returns its length.
+ * Computes the attribute's value into `out`, and returns its length. `ino` is
+ * the store's inode number, or the kernel's for a file under .rev.
  * Errors: -ENODATA, -ENOENT, -EBADMSG, -EIO.
  */
 ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
@@ -47,6 +48,6 @@ ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
  */
 int builtin_xattr_rewrite(struct request *r, enum builtin_xattr xattr);
 
-/* Maps the status of that command to the status of the call. */
+/* Maps the status of the rewritten command to that of the system call. */
 int builtin_xattr_status(struct request *r, enum builtin_xattr xattr,
 			 int status);

@@ -6,7 +6,8 @@
 
 #include "store/history/history.h"
 
-enum { ORPHAN_BYTES_ALLOWED = 1 << 30 }; /* Even under a tiny quota. */
+/* Orphans may always hold this much, even under a tiny quota. */
+enum { ORPHAN_BYTES_ALLOWED = 1 << 30 };
 
 void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino)
 {
@@ -70,8 +71,9 @@ int fs_charge(struct request *r, enum share_kind kind, size_t amount)
 }
 
 /*
- * The quota does not count orphan inodes, so they could fill the disk. The
- * limit is generous, because every removed file is an orphan for a moment.
+ * Returns true if orphans, the removed files that are still open, take too much
+ * space. The quota does not count them, so they could fill the disk. The limit
+ * is generous, because every removed file is an orphan for a moment.
  */
 static bool has_too_many_orphans(struct fs *fs)
 {

@@ -28,7 +28,7 @@
 enum {
 	/* An open directory drops its view when idle for this long. */
 	LISTING_IDLE_MS = READ_VIEW_AGE_MAX_MS,
-	/* Even a busy one drops it at this many times that age. */
+	/* A busy directory drops its view at this multiple of that age. */
 	LISTING_AGE_FACTOR = 10,
 };
 
@@ -113,14 +113,15 @@ static inline bool read_is_for_page(const struct fuse_file_info *fi)
 }
 
 /*
- * Returns the handle of a request for the inode `ino`. If the daemon that
- * opened it has crashed, replies with ESTALE and returns NULL. The files under
- * .rev need no state, and share one handle that is like a control file's.
+ * Returns the handle that a request for the inode `ino` names. If a daemon that
+ * has since crashed opened the handle, replies with ESTALE and returns NULL.
+ * The files under .rev need no state of their own, so they all share
+ * fs->past_handle, which looks like the handle of a control file.
  */
 struct handle *handle_of(fuse_req_t req, enum verb verb, uint64_t ino,
 			 const struct fuse_file_info *fi);
 
-/* Fails a request with ESTALE, because its handle is of a crashed daemon. */
+/* Fails a request with ESTALE, because a crashed daemon opened its handle. */
 void fs_reject_old_handle(fuse_req_t req, enum verb verb, uint64_t ino);
 
 /*
@@ -134,22 +135,25 @@ int fs_check_name(uint64_t parent, const char *name);
 int fs_check_writable(struct fs *fs);
 
 /*
- * Charges the request's user, once for each request.
+ * Charges `amount` to the share of the request's user (fs/request/share.h).
+ * Call it at most once for a request.
  * Errors: -ENOBUFS for SHARE_CHANGES, or else -ENFILE.
  */
 int fs_charge(struct request *r, enum share_kind kind, size_t amount);
 
 /*
- * Admits a change that may need space, and charges for its buffer.
+ * Checks that a change which may need disk space can proceed, and charges its
+ * buffer to the user's share.
  * Errors: -ENOBUFS; -ENOSPC removed files that are open take too much space.
  */
 int fs_admit_data(struct request *r);
 
 /*
- * Runs the step once the store may be read for the kernel's inode `ino`: after
- * the read barrier, or at once under .stale and .rev. There the step gets the
- * result of node_check_local_tree(), or -EACCES if the user may not see that
- * past tree. Only reads that begin here follow `without-quorum read-only`.
+ * Runs the step once the store may be read for the kernel's inode `ino`, which
+ * is normally after the read barrier. Under .stale and .rev the step runs at
+ * once, and gets the result of node_check_local_tree(), or -EACCES if the user
+ * may not see that past tree. The setting `without-quorum read-only` applies
+ * only to reads that begin here.
  */
 void fs_begin_read(struct request *r, uint64_t ino, request_step step);
 
@@ -161,15 +165,17 @@ void fs_begin_read(struct request *r, uint64_t ino, request_step step);
 void fs_await_invalidation(struct request *r, request_step step);
 
 /*
- * Selects the view in which to read the kernel's inode `ino`: one of the past
- * under .rev, and otherwise NULL. Owns: fs_view_close(), which accepts NULL.
+ * Opens the view of the store in which to read the kernel's inode `ino`. Under
+ * .rev that is a view of the past revision. Elsewhere *out is NULL, which means
+ * the current state. Owns: fs_view_close(), which accepts NULL.
  * Errors: -ESTALE that revision is no longer kept or known; -EBADMSG; -EIO.
  */
 int fs_view_open(struct fs *fs, uint64_t ino, struct store_view **out);
 void fs_view_close(struct fs *fs, struct store_view *view);
 
 /*
- * Reads the attributes of the kernel's inode `ino`, which must not be an alias.
+ * Reads the attributes of the kernel's inode `ino`, which must not be an alias
+ * (fs/file/handle.h).
  * Errors: those of fs_view_open() and store_getattr().
  */
 int fs_getattr(struct fs *fs, uint64_t ino, struct inode *out);

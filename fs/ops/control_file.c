@@ -26,10 +26,11 @@ const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino)
 }
 
 /*
- * Answers the GETATTR of an lseek(2) to the end. If another program's call
- * overtakes this reply, lseek(2) returns CONTROL_CACHED_SIZE. A seek before the
- * first read therefore fails, and tail(1) then reads from the start. A later
- * seek succeeds, because Java accepts any size there but no error.
+ * Answers the GETATTR of an lseek(2) to the end. The result is unreliable: if
+ * another program's call overtakes this reply, lseek(2) returns
+ * CONTROL_CACHED_SIZE. A seek before the first read is therefore refused, which
+ * makes tail(1) read from the start. A later seek succeeds, because Java
+ * accepts any size there but no error.
  */
 static void seek_end(struct request *r, struct inode *inode)
 {
@@ -145,7 +146,7 @@ void control_reply_open(struct request *r, int status)
 		return;
 	}
 	if (send_handle(r->req, r->handle) != 0) {
-		control_close(fs_of(r), r->handle); /* It was interrupted. */
+		control_close(fs_of(r), r->handle); /* OPEN was interrupted. */
 	}
 	request_free(r);
 }

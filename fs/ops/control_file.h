@@ -7,9 +7,10 @@
  *
  * stat(2) reports a size of 0, as in /proc, so that programs read to the end.
  * But splice(2) and sendfile(2) stop at the size that the kernel has cached,
- * and would copy nothing without an error. So the kernel gets a large size from
- * LOOKUP and keeps it. Those calls then ask for a page, that READ fails, and
- * the program falls back to read(2). All users would share a cached page.
+ * and would copy nothing without an error. So LOOKUP gives the kernel a large
+ * size, which it keeps. Those calls then ask for a page of the page cache. That
+ * READ is refused, because all users would share the cached page, and the
+ * program falls back to read(2).
  *
  * Thread: FUSE workers and the work queue.
  */
@@ -27,7 +28,7 @@ struct control_ops {
 	/* Opens r->handle, and finally calls control_reply_open(). */
 	request_step open;
 	bool passes_barrier; /* `open` follows the read barrier. */
-	/* Required if a handle of control_hold() is open for reading. */
+	/* Required if a readable handle gets its state from control_hold(). */
 	void (*read)(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
 		     const struct fuse_file_info *fi);
 	void (*write)(fuse_req_t req, uint64_t ino, const char *buf,
@@ -50,34 +51,38 @@ struct control_ops {
 
 	/* For a directory. */
 	void (*lookup)(fuse_req_t req, uint64_t parent, const char *name);
-	/* Follows the read barrier. Returns the count. Owns: free(*out). */
+	/*
+	 * Lists the entries after a read barrier, and returns their number.
+	 * Owns: free(*out).
+	 */
 	int (*list)(struct request *r, int status, struct control_name **out);
 	void (*mkdir)(fuse_req_t req, uint64_t parent, const char *name);
 	void (*rmdir)(fuse_req_t req, uint64_t parent, const char *name);
 };
 
-/* Returns the operations of any inode. Most have none, but it is never NULL. */
+/* Returns the operations of any inode; never NULL, but they may be empty. */
 const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino);
 
 /* Answers a GETATTR. Errors: -ENOENT; -ESPIPE for lseek(2) to the end. */
 void control_op_getattr(struct request *r);
 
 /*
- * Answers an OPEN. The owner's bits of the mode apply even to root. If the mode
- * gives others no access, no capability admits them.
+ * Answers an OPEN. The file's mode is checked more strictly than usual: the
+ * owner's bits restrict even root, and if the mode gives others no access, a
+ * capability does not admit them.
  * Errors: -EACCES; -ENFILE the user's share is used up; those of control_read()
  * and of `open`.
  */
 void control_op_open(fuse_req_t req, uint64_t ino, int flags);
 
 /*
- * Answers a READ. Errors: -EINVAL it is for a page, or cat is splicing a
- * stream; those of `read`.
+ * Answers a READ. Errors: -EINVAL the READ is for the page cache, or a program
+ * such as cat is splicing a stream; those of `read`.
  */
 void control_op_read(fuse_req_t req, struct handle *handle, size_t size,
 		     uint64_t offset, const struct fuse_file_info *fi);
 
-/* Opens r->handle, which takes `state` and the request's charge. */
+/* Creates r->handle, which takes over `state` and the request's charge. */
 void control_hold(struct request *r, void *state);
 
 /* Opens r->handle with a copy of `text`. Errors: -ENFILE. */
@@ -93,5 +98,5 @@ void control_close(struct fs *fs, struct handle *handle);
 void control_save(struct fs *fs, struct ledger *state);
 void control_restore(struct fs *fs, const struct saved *record);
 
-/* Returns the outcome of a change for the log, or NULL if it had no effect. */
+/* Returns "done" or "unknown" for the daemon's log; NULL if nothing changed. */
 const char *control_outcome(int status);

@@ -1,15 +1,16 @@
 /*
- * COPY_FILE_RANGE: reads from one view of the source, and writes one log entry
- * for each COMMAND_DATA_MAX bytes. Without it the kernel would copy through the
- * page cache and a pipe, in writes of 64 KiB.
+ * Handles COPY_FILE_RANGE: reads from one unchanging view of the source, and
+ * proposes one write for each COMMAND_DATA_MAX bytes. Without this handler, the
+ * kernel would copy through the page cache and a pipe, in writes of 64 KiB.
  *
  *   worker, queue  copy_start()   chooses the view, as a READ does
  *   worker, queue  copy_next()    reads one part
  *   worker, queue  write_start()  proposes it, as a WRITE does
  *   apply, loop    write_done()   posts copy_next() or copy_end()
  *
- * A long copy returns early only on a signal, because after a short count the
- * kernel limits the next call to the source's cached size, which may be stale.
+ * A long copy is not cut short unless a signal arrives or a part fails. After a
+ * short count, the kernel would limit the next call to the source's cached
+ * size, which may be stale.
  *
  * Errors: those of READ and WRITE. An error that changed nothing is reported
  * only if no part has been written; otherwise the count is short.
@@ -61,7 +62,8 @@ static void copy_end(struct request *r, int status)
 
 /*
  * Fails the copy before a part is proposed. The target must then stay
- * unchanged, so its deferred change is suspended.
+ * unchanged, so this suspends a create or truncation that its open has deferred
+ * (fs/file/deferred.h).
  */
 static void copy_fail(struct request *r, int status)
 {
@@ -70,9 +72,10 @@ static void copy_fail(struct request *r, int status)
 }
 
 /*
- * cp(1) calls fstat(2) first, and the kernel clips the copy to that size. If a
- * longer value has replaced the source since, this switches to a view of the
- * whole earlier value and returns true. A locked source is always read afresh.
+ * Keeps cp(1) from copying only the start of a value. cp calls fstat(2) first,
+ * and the kernel clips the copy to that size. If a longer value has replaced
+ * the source since, this switches to a view of the whole earlier value and
+ * returns true. A locked source is always read afresh.
  */
 static bool use_uncut_view(struct request *r)
 {
@@ -182,7 +185,11 @@ static void copy_from_view(struct request *r)
 	read_view_end(&fs->files, c->source, c->io.view_epoch, (ssize_t)c->len,
 		      inode.size, read_view_get(&fs->files, c->view));
 	r->handle = c->target;
-	/* The kernel clips each call to its cached size, which may be old. */
+	/*
+	 * If the copy stops before the source's end, update the kernel's cached
+	 * size first. The kernel clips each call to that size, which may be
+	 * old.
+	 */
 	if (c->from + c->len >= inode.size ||
 	    !page_cache_sync(&fs->page_cache, r, c->source_ino, copy_next)) {
 		copy_next(r, 0);
@@ -267,7 +274,8 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 			       : handle_of(req, VERB_WRITE, ino_out, fi_out);
 	struct copy *c;
 
-	(void)flags; /* The kernel accepts none, and refuses O_APPEND. */
+	/* The kernel accepts no flags, and refuses a target with O_APPEND. */
+	(void)flags;
 	if (target == NULL) {
 		return;
 	}

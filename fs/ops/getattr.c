@@ -1,6 +1,7 @@
 /*
- * GETATTR. Every path to .stale or a control file needs the root's attributes,
- * so after ROOT_TIMEOUT_MS at the read barrier they come from the local state.
+ * Handles GETATTR. Every path to .stale or a control file needs the root's
+ * attributes, even without a quorum. So if the read barrier for the root takes
+ * longer than ROOT_TIMEOUT_MS, its attributes come from the local state.
  */
 #include <errno.h>
 #include <sys/stat.h>
@@ -20,8 +21,9 @@ enum {
 
 /*
  * Returns true for the GETATTR with which open(2) checks the permissions of a
- * file that it has just created. An error would wrongly report that the create
- * was not applied. The local state includes it, and so is recent enough.
+ * file that it has just created. That GETATTR is answered even if its read
+ * barrier fails, because an error would wrongly report that the create was not
+ * applied. The local state has the new file, and so is recent enough.
  */
 static bool is_own_creation(struct request *r)
 {
@@ -73,14 +75,17 @@ static void getattr_reply(struct request *r, bool confirmed)
 		page_cache_getattr_end(&fs->page_cache, r->ino, inode.size);
 	}
 	/*
-	 * The root is left out, because every sandbox examines it without
-	 * walking further.
+	 * Note the path walk for the detection of nested mounts (nesting.h).
+	 * Skip the root, which every sandbox examines without walking further.
 	 */
 	if (S_ISDIR(inode.mode) && ino != STORE_ROOT_INO) {
 		nesting_note_walk(&fs->nesting, r->tid, ino);
 	}
 	ino = r->ino;
-	/* Cache no tree's root: its name in .rev may get another tree. */
+	/*
+	 * The kernel may cache the attributes in a past tree, but not those of
+	 * its root, whose name in .rev may later lead to another tree.
+	 */
 	if (past_contains(ino) && stale_to_store(ino) != STORE_ROOT_INO &&
 	    !inotify_tracks_watches(fs->inotify)) {
 		cache_s = PAST_CACHE_S;

@@ -4,10 +4,11 @@
  * and the reply is sent later from another thread.
  *
  * To be linearizable, a request passes the read barrier before it reads the
- * store. It then continues on a FUSE worker, the work queue, or a loop thread
- * outside the loop, or fails with -ETIMEDOUT. An error of the store is -EIO.
- * Requests under .stale and .rev skip the barrier. Of their replies, the kernel
- * caches at most the names and attributes in a past tree.
+ * store. It then fails with -ETIMEDOUT, or continues on a FUSE worker, on the
+ * work queue, or on a thread that has just left the loop. An error of the store
+ * is reported as -EIO. Requests under .stale and .rev skip the barrier. The
+ * kernel caches none of their replies, except names and attributes in a past
+ * tree.
  */
 #pragma once
 
@@ -47,9 +48,10 @@ void fs_op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync,
 		    struct fuse_file_info *fi);
 
 /*
- * Releases the view of each open directory that has been idle for `idle_ms`, or
- * whose view is LISTING_AGE_FACTOR times as old. Also releases the expired
- * views of frozen trees (past.h). Called periodically.
+ * Releases the store view of each open directory that has been idle for
+ * `idle_ms`, or whose view is LISTING_AGE_FACTOR times that old. Also releases
+ * the expired views that fs/file/past.h keeps for .ctl/frozen. Called
+ * periodically.
  */
 void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms);
 

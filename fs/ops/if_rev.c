@@ -68,7 +68,10 @@ static int check_file(struct request *r, struct inode *inode)
 	if (!S_ISREG(inode->mode)) {
 		return -EISDIR; /* The kernel refuses the other types. */
 	}
-	/* A write would clear these bits, but the transaction would not. */
+	/*
+	 * Refuse a set-ID file: a write would clear these bits, but the
+	 * transaction would not.
+	 */
 	if (!swap_of(r)->removes && (inode->mode & (S_ISUID | S_ISGID)) != 0) {
 		r->reason = "not applied: compare-and-swap cannot change a "
 			    "set-user-ID or set-group-ID file";
@@ -79,7 +82,9 @@ static int check_file(struct request *r, struct inode *inode)
 
 /*
  * Returns true if the user can certainly write to the directory and search it.
- * A request names only the primary group, so any other may or may not apply.
+ * A request names only the user's primary group. If the directory has another
+ * group, the user may or may not be in it, so the bits of both the group and
+ * others must allow the access.
  */
 static bool may_write_to(const struct request *r, const struct inode *dir)
 {
@@ -180,8 +185,9 @@ static void propose_after_barrier(struct request *r, int status)
 }
 
 /*
- * This node's copy may be behind, so a refusal needs a read barrier. A removal
- * needs one too, because the transaction does not compare the directory's mode.
+ * Proposes a replacement at once if it passes the local checks. A refusal needs
+ * a read barrier first, because this node's copy may be behind. So does a
+ * removal, because its transaction does not compare the directory's mode.
  */
 static void start(struct request *r, int status)
 {

@@ -5,14 +5,14 @@
  * The kernel has checked that the caller may write to the inode, and the
  * command of fs/file/swap.h changes no other.
  *
- * Removing that attribute removes the file, on the same condition. Removal is
- * not requested by setting a value, because programs that copy attributes set
+ * Removing that attribute removes the file, on the same condition. Setting an
+ * attribute never removes a file, because programs that copy attributes set
  * them, but never remove them. The kernel does not check the directory's
- * permissions for that call, so if_rev.c does.
+ * permissions for removexattr(2), so if_rev.c does.
  *
- * Unlike .txn, the reply does not wait for the invalidations of -o cache: they
- * can need a lock whose holder waits for the inode, which the caller has
- * locked.
+ * Unlike a write to .txn, the reply does not wait for the invalidations of -o
+ * cache, because that could deadlock. The caller holds the inode's lock, and an
+ * invalidation can need another lock whose holder waits for that inode.
  *
  * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
@@ -20,7 +20,7 @@
 
 #include "fs/ops/context.h"
 
-/* Returns whether the name of an extended attribute asks for this. */
+/* Returns true if the attribute's name asks for a compare-and-swap. */
 bool if_rev_is_name(const char *name);
 
 /*
@@ -43,7 +43,7 @@ bool if_rev_is_removal(struct fs *fs, uint64_t ino, const char *name);
 /*
  * Handles that REMOVEXATTR.
  *
- * Errors: as above, but -EPERM a sticky directory; -EACCES the permission on
- * the directory is not proven; -EMLINK several links.
+ * Errors: as for if_rev_set(), except that -EPERM means a sticky directory;
+ * -EACCES the permission on the directory is not proven; -EMLINK several links.
  */
 void if_rev_remove(fuse_req_t req, uint64_t ino, const char *name);

@@ -7,10 +7,11 @@
  *   apply, loop  lock_proposed()  granted, busy or queued (waiter.h)
  *   any          lock_end()       updates the kernel's caches, and replies
  *
- * Errors: -EROFS not locked; -ETIMEDOUT a late grant is undone (trim.h);
- * -ESTALE the session expired, and the handle's locks with it; -EAGAIN; -EINTR;
- * -ENOLCK too many locks, or under .stale; -EBUSY see is_wal_lock();
- * -EOPNOTSUPP a control file; -EINVAL a bad range. Never -EDEADLK.
+ * Errors: -EROFS the lock was not taken; -ETIMEDOUT no answer, and a grant that
+ * comes later is undone (trim.h); -ESTALE the session expired, and the handle's
+ * locks with it; -EAGAIN; -EINTR; -ENOLCK too many locks, or under .stale;
+ * -EBUSY see is_wal_lock(); -EOPNOTSUPP a control file; -EINVAL a bad range.
+ * Never -EDEADLK.
  * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
@@ -161,8 +162,9 @@ static void note(struct request *r)
 }
 
 /*
- * ESTALE means that the lock was already lost. The unlock reports that error,
- * but still counts as done.
+ * Returns what an unlock has done to the owner's locks. ESTALE means that the
+ * lock was already lost. The unlock reports that error, but still counts as
+ * done.
  */
 static enum lock_outcome unlock_outcome(const struct request *r, int status)
 {
@@ -219,7 +221,10 @@ static void unlock_start(struct request *r, int status)
 	request_propose(r, unlock_done);
 }
 
-/* Registers a queued request before a later entry can grant it. */
+/*
+ * If the LOCK was queued, registers its waiter before a later entry of the Raft
+ * log can grant the lock.
+ */
 static void lock_applied(struct request *r)
 {
 	waiter_begin(&fs_of(r)->waiters, &lock_of(r)->waiter);
@@ -232,8 +237,9 @@ static bool is_downgrade(struct request *r)
 }
 
 /*
- * Updates the owner's `told` after a failed conversion of a lock. A downgrade
- * counts as done, and a flock(2) upgrade has given up the shared lock.
+ * Corrects the list of locks that the program may rely on (lock_owner.told)
+ * after a request to change a lock's type has failed. A failed downgrade counts
+ * as done. A failed upgrade by flock(2) has given up the shared lock.
  */
 static void note_failed_conversion(struct request *r)
 {
@@ -296,8 +302,9 @@ static void sync_contents(struct request *r, int status)
 
 /*
  * Drops cached names, attributes and data, so that reads under the lock see all
- * earlier writes. A downgrade does not wait for names and attributes: no other
- * holder came before it, and it could not be undone after a timeout.
+ * earlier writes. A downgrade does not wait for names and attributes, because
+ * no other owner held the lock just before, and because a downgrade could not
+ * be undone if that wait timed out.
  */
 static void lock_granted(struct request *r)
 {
@@ -367,7 +374,7 @@ static void lock_end(struct request *r, int status)
 	}
 }
 
-/* libfuse calls this with its own lock held: see request.c. */
+/* libfuse holds its own lock during this call; see fs/request/request.c. */
 static void lock_interrupt_cb(fuse_req_t req, void *id)
 {
 	waiters_interrupt(&fs_of_req(req)->waiters, (uintptr_t)id);
@@ -386,8 +393,9 @@ static void lock_proposed(struct request *r, int status)
 		return;
 	}
 	/*
-	 * Cancel a LOCK that may be queued. An unsent one must not be
-	 * cancelled, because another command may get its sequence number.
+	 * If the LOCK may be waiting in the cluster's queue, cancel it. Do not
+	 * cancel a LOCK that was never sent, because another command may get
+	 * its sequence number.
 	 */
 	if (is_outcome_unknown(r, status) &&
 	    (c->flags & COMMAND_LOCK_WAIT) != 0) {
@@ -447,8 +455,9 @@ static void lock_start(struct request *r, int status)
 }
 
 /*
- * Charges a lock request like a large write until it is applied, because every
- * node's work for it grows with the square of the file's locks. Unlocking the
+ * Charges a lock request to the user's share as if it were a large write, until
+ * the request is applied. This limits the load, because every node's work for a
+ * request grows with the square of the file's number of locks. Unlocking the
  * whole file is never refused. Errors: -ENOLCK, and those of the store.
  */
 static int charge_work(struct request *r)
@@ -474,10 +483,11 @@ static int charge_work(struct request *r)
 }
 
 /*
- * Limits an ordinary user to their share of the locks. At an older cluster
- * version, this node can only keep the user out of the reserve. An unlock may
- * split a range, and so is limited too. Errors: -ENOLCK, and those of the
- * store.
+ * Limits an ordinary user to their share of the cluster's locks. Below
+ * CLUSTER_VERSION_LOCK_USERS the store cannot do that, so this node only keeps
+ * the user from taking the locks reserved for privileged users. An unlock is
+ * limited too, because it may split a range in two. Errors: -ENOLCK, and those
+ * of the store.
  */
 static int limit_user(struct request *r)
 {
@@ -587,9 +597,10 @@ static void getlk_after_barrier(struct request *r, int status)
 	if (rv == 1 && !node_is_own_session(fs->node, found.session)) {
 		found.pid = 0; /* It is a process ID on another machine. */
 		/*
-		 * Refuse here already. Otherwise SQLite would trust the index,
-		 * even if the other node failed before SQLite requests its
-		 * lock.
+		 * If another node uses the WAL index, refuse the F_GETLK too,
+		 * not only the lock that follows. Otherwise SQLite would trust
+		 * the index, even if the other node failed before SQLite
+		 * requests its lock.
 		 */
 		if (found.type == LOCK_TYPE_SHARED && is_wal_lock(r, &want)) {
 			rv = -EBUSY;

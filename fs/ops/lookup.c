@@ -33,8 +33,8 @@ static void lookup_stale_root(struct fs *fs, fuse_req_t req, const char *name)
 }
 
 /*
- * Answers for a control file or for the caller's provisional file. Returns
- * false if the name is neither.
+ * Answers the LOOKUP of a control file, or of a file whose create the caller
+ * has deferred (fs/file/deferred.h). Returns false if the name is neither.
  */
 static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 			 const char *name)
@@ -72,9 +72,10 @@ static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 }
 
 /*
- * The kernel looks up "." and ".." only to resolve a file handle of
- * name_to_handle_at(2) whose inode it has evicted. Inode numbers are never
- * reused, so a handle stays valid for as long as the file has a name.
+ * Answers the LOOKUP of "." or "..". The kernel sends one only to resolve a
+ * file handle of name_to_handle_at(2) whose inode it has evicted. Inode numbers
+ * are never reused, so such a handle stays valid for as long as the file has a
+ * name.
  */
 static void lookup_dots_after_barrier(struct request *r, int status)
 {
@@ -140,9 +141,10 @@ static bool has_entries(struct store *store, const struct inode *inode)
 }
 
 /*
- * Returns true if the call may act on this name without another request. The
- * kernel does not say which name of a path is the last, so a directory with
- * entries is taken to be on the way to a new name.
+ * Returns true if the system call may act on this name without sending another
+ * request, so that an error cannot be delayed until then. The kernel does not
+ * say which name of a path is the last. For a call that creates a name, a
+ * directory with entries is assumed not to be the last.
  */
 static bool may_end_call(struct request *r, const struct inode *inode)
 {
@@ -151,7 +153,10 @@ static bool may_end_call(struct request *r, const struct inode *inode)
 		!has_entries(fs_of(r)->store, inode));
 }
 
-/* Fails the call, but lets the kernel keep the name; see failed_walks.h. */
+/*
+ * Fails the system call at its next request rather than at this LOOKUP, so that
+ * the kernel keeps the name; see failed_walks.h.
+ */
 static void lookup_fail_later(struct request *r, int status)
 {
 	struct inode inode = {0};
@@ -177,9 +182,10 @@ static void lookup_fail_later(struct request *r, int status)
 }
 
 /*
- * Returns true if the call would change a name from the stale local tree. It
- * must fail, even if the quorum returns just then. Directories and symbolic
- * links pass, because the path may lead out of the mount, as to a log file.
+ * Returns true if the system call would change a name that was read from the
+ * stale local tree. Such a call must fail, even if the quorum returns just
+ * then. Directories and symbolic links are let through, because the path may
+ * lead out of the mount, for example to a log file.
  */
 static bool would_change_stale_name(struct request *r)
 {
@@ -235,7 +241,10 @@ static void lookup_after_barrier(struct request *r, int status)
 				      c->name, inode.ino);
 	}
 	last_error_note_name(&fs->last_errors, inode.ino, c->parent, c->name);
-	/* Ignore the result: only under .rev are these attributes cached. */
+	/*
+	 * deferred_overlay() returns whether the attributes may be cached.
+	 * Ignore that: a LOOKUP's attributes are cached only under .rev.
+	 */
 	(void)deferred_overlay(&fs->files, inode.ino, r->tid, &inode);
 	reply_lookup(r, &inode,
 		     past_contains(c->parent) ? (double)PAST_CACHE_S : cache_s);
@@ -272,7 +281,7 @@ void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		return;
 	}
 	request_set_name(r, parent, name);
-	/* getattr_reply() notes the walks from other directories. */
+	/* Note a path walk from the root; getattr_reply() notes the others. */
 	if (parent == STORE_ROOT_INO) {
 		nesting_note_walk(&fs->nesting, r->tid, parent);
 	}

@@ -4,8 +4,9 @@
  *   FUSE worker  fs_op_mkdir()    builds the command and proposes it
  *   apply, loop  reply_created()  replies with the result
  *
- * A deferred create of an affected name is proposed first. Proposals keep their
- * order, so the handler need not wait for its result.
+ * If the create of an affected name is still deferred (fs/file/deferred.h), it
+ * is proposed first. Proposals keep their order, so the handler need not wait
+ * for the create's result.
  *
  * Errors: those of write.c.
  * Thread: FUSE workers, the work queue, the loop and the apply thread.
@@ -52,7 +53,10 @@ static void commit_name(struct fs *fs, uint64_t parent, const char *name)
 	deferred_commit_name(&fs->files, &key);
 }
 
-/* Commits the deferred creates in a directory: they must block its removal. */
+/*
+ * Commits the deferred creates in a directory that is about to be removed, so
+ * that it does not count as empty.
+ */
 static void commit_children(struct fs *fs, uint64_t parent, const char *name)
 {
 	struct inode dir;
@@ -179,7 +183,10 @@ static void revive_if_present(struct request *r, uint64_t ino)
 		generation_forget(&fs->generations, ino);
 	} else if (rv != 0 || S_ISDIR(inode.mode)) {
 		generation_bump(&fs->generations, ino);
-		/* The kernel may have cached its new name. */
+		/*
+		 * Make the kernel look up the new name, which it may have
+		 * cached.
+		 */
 		invalidate_directory(&fs->invalidator, ino);
 	}
 }
@@ -204,8 +211,10 @@ void fs_op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 }
 
 /*
- * To find the directory that the kernel removes, prefer the cached target of
- * the name. It is newer than the thread's last LOOKUP.
+ * Ends an RMDIR, and revives the directory that the kernel now takes for
+ * removed if it still exists (generation.h). If the name is cached, that
+ * directory is the cached inode, which is newer than the result of the thread's
+ * last LOOKUP.
  */
 static void rmdir_done(struct request *r, int status)
 {
@@ -272,10 +281,11 @@ static bool is_bound_by_sticky_bit(struct request *r)
 }
 
 /*
- * Decides whether a rename may replace another user's file. The kernel let the
- * request through either because the file is newer than its check, or because
- * the caller has CAP_FOWNER. After -ESTALE the kernel checks again, and repeats
- * the request only in the second case.
+ * Decides whether a rename may replace another user's file in a sticky
+ * directory. The kernel let the request through either because the file is
+ * newer than its check, or because the caller has CAP_FOWNER. Failing once with
+ * -ESTALE tells these apart: the kernel checks again, and repeats the request
+ * only in the second case.
  */
 static int check_foreign_target(struct request *r, uint64_t ino)
 {
@@ -530,14 +540,18 @@ static void setattr_done(struct request *r, int status)
 		request_reply(r, request_ino_status(status));
 		return;
 	}
-	/* The result is unused: this reply is never cached. */
+	/*
+	 * deferred_overlay() returns whether the attributes may be cached.
+	 * Ignore that, because this reply is never cached.
+	 */
 	(void)deferred_overlay(&fs_of(r)->files, r->ino, r->tid, &r->inode);
 	reply_attr(r, &r->inode, 0);
 }
 
 /*
- * Deferred creates in a directory commit first, because they change its times
- * and inherit its group. If the store rejects one, this call still proceeds.
+ * Proposes the SETATTR. For a directory, the deferred creates in it commit
+ * first, because they change its times and inherit its group. If the store
+ * rejects one of them, the SETATTR still proceeds.
  */
 static void setattr_propose(struct request *r, int status)
 {
@@ -545,7 +559,11 @@ static void setattr_propose(struct request *r, int status)
 	struct command *c = &r->proposal.command;
 
 	if (status == -EINTR || status == -EROFS || status == -ETIMEDOUT) {
-		request_reply(r, status); /* Do not wait a second time. */
+		/*
+		 * A wait for the deferred creates has failed. Proposing would
+		 * mean waiting a second time.
+		 */
+		request_reply(r, status);
 		return;
 	}
 	if (status == 0 &&

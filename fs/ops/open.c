@@ -1,4 +1,8 @@
-/* OPEN of an existing file. write.c has CREATE, and release.c the close. */
+/*
+ * Handles the OPEN of an existing file. write.c has CREATE, and release.c the
+ * close. With O_TRUNC, the truncation is deferred until the first write
+ * (fs/file/deferred.h).
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -20,11 +24,11 @@ static bool begin_retry(struct request *r)
 }
 
 /*
- * With -o cache, a removed or replaced file may be reached through a name that
- * is not invalidated yet. A program that has just created a lock file must not
- * read such a file, but the create cannot wait for the invalidation
- * (backlog.h). The OPEN therefore fails with ESTALE, so that the kernel looks
- * the name up again.
+ * Returns true if the OPEN must fail with ESTALE, so that the kernel looks the
+ * name up again. With -o cache, a name that is not invalidated yet may lead to
+ * a removed or replaced file. A program that has just created a lock file must
+ * not read such a file, and its create cannot wait for the invalidation
+ * (backlog.h).
  */
 static bool needs_new_lookup(struct request *r, const struct inode *inode)
 {
@@ -42,8 +46,9 @@ static int open_check(struct request *r, struct inode *inode)
 		return -EISDIR;
 	}
 	/*
-	 * The file may have been unlinked since the LOOKUP. The kernel retries
-	 * ESTALE only once, so fail only if the orphan is being deleted.
+	 * The file may have been unlinked since the LOOKUP. Open it anyway,
+	 * unless its deletion has already begun: the kernel retries after
+	 * ESTALE only once, so that error could reach the program.
 	 */
 	if (rv == 0 && inode->nlink == 0 && r->handle->opened_late) {
 		return -ESTALE;
@@ -68,7 +73,7 @@ static void open_reply(struct request *r, bool noflush)
 	page_cache_open(&fs->page_cache, r->ino, args->open_flags);
 	if (fuse_reply_open(count_success(r->req), &fi) != 0) {
 		page_cache_release(&fs->page_cache, r->ino, args->open_flags);
-		release_handle(fs, r->handle); /* It was interrupted. */
+		release_handle(fs, r->handle); /* The OPEN was interrupted. */
 	}
 	request_free(r);
 }
@@ -78,7 +83,7 @@ static void open_truncated(struct request *r, int status)
 	struct fs *fs = fs_of(r);
 
 	if (status != 0) {
-		/* An error promises that the file stays unchanged. */
+		/* An error promises no change, so suspend the truncation. */
 		deferred_suspend(&fs->files, r->handle);
 		release_handle(fs, r->handle);
 		request_reply(r, request_ino_status(status));
@@ -126,7 +131,9 @@ static void open_after_barrier(struct request *r, int status)
 	}
 	if ((args->open_flags & O_ACCMODE) == O_RDONLY) {
 		r->handle->keeps_view = true;
-		/* FLUSH is needed only to release POSIX locks. */
+		/*
+		 * A read-only handle needs FLUSH only to release POSIX locks.
+		 */
 		noflush = !lock_owner_any_on_file(&fs->files, r->handle);
 	}
 	open_reply(r, noflush);
@@ -155,7 +162,11 @@ static void open_in_order(struct request *r, int status)
 	}
 	r->deadline_ms = 0;
 	if (status != 0 && (flags & O_TRUNC) == 0 && begin_retry(r)) {
-		/* The writer is slow. A new lookup restores the cached size. */
+		/*
+		 * A truncating writer is slow, and the kernel's cached size may
+		 * still be 0 (open_order.h). ESTALE makes the kernel look the
+		 * file up again, which restores the size.
+		 */
 		release_handle(fs, r->handle);
 		request_reply(r, -ESTALE);
 		return;

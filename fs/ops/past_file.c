@@ -5,7 +5,7 @@
 
 #include "fs/ops/reply.h"
 
-/* Fills r->bytes. */
+/* Reads up to r->capacity bytes at `offset` into r->bytes. */
 static ssize_t read_at(struct request *r, uint64_t offset)
 {
 	struct fs *fs = fs_of(r);

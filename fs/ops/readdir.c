@@ -1,21 +1,24 @@
 /*
- * Directory handlers. An open directory (struct listing) iterates over one view
- * of the store, which a READDIR at offset 0 pins after the read barrier.
- * Deferred creates in the directory are committed first, so that they appear.
+ * Handles the requests for directories. An open directory (struct listing)
+ * iterates over one "view", an unchanging state of the store. A READDIR at
+ * offset 0 opens ("pins") that view after the read barrier. Deferred creates in
+ * the directory are committed first, so that they appear.
  *
  * The kernel's offset is the position after an entry: 1 follows ".", 2 follows
  * "..", and n + 2 follows the name with number n. While the view is pinned, the
  * n-th name has number n, and telldir(3) and seekdir(3) are exact.
  *
  * A directory may stay open for days, and a view keeps old data on the disk, so
- * readdir_unpin_idle() releases it. Reading resumes in a new view after the
- * last name returned, so a name that existed throughout is returned once, as
- * POSIX requires. From then on, numbers only increase and are no longer
- * positions. A seek to a number from before that view resumes after the name
- * recorded for it (see readdir_cookie.h); in a large directory it may repeat
- * names, but skips none. Any other seek counts on from the closest recorded
- * name. That is common: a caller with a small buffer takes only part of each
- * reply, and the kernel asks for the rest again.
+ * readdir_unpin_idle() releases the view. Reading resumes in a new view after
+ * the last name returned, so a name that existed throughout is returned once,
+ * as POSIX requires. From then on, numbers only increase and are no longer
+ * positions. Some names are therefore recorded with their numbers, as "cookies"
+ * (readdir_cookie.h):
+ * - A seek to a number from an earlier view resumes after the name recorded for
+ *   it. In a large directory it may repeat names, but skips none.
+ * - Any other seek counts on from the closest recorded name. Such seeks are
+ *   common: a caller with a small buffer takes only part of each reply, and the
+ *   kernel asks for the rest again.
  *
  * Errors: -ETIMEDOUT from the read barrier; -ENFILE the user's share is used.
  * Thread: FUSE workers and the work queue.
@@ -35,7 +38,7 @@
 
 enum {
 	DOTS_N = 2,
-	LISTING_HANDLES = 2, /* It takes the memory of two open files. */
+	LISTING_HANDLES = 2, /* A listing is as large as two open files. */
 	/* These bound the time for which a READDIR keeps others waiting. */
 	REPLY_BYTES_MAX = 16 * 1024,
 	SKIPPED_NAMES_MAX = 512,
@@ -47,7 +50,7 @@ struct listing {
 	struct inode attr; /* For fstat(2) after the directory is removed. */
 
 	/* Constant. */
-	uint64_t id;                /* Like that of a handle. */
+	uint64_t id;                /* Its file handle for the kernel. */
 	uint64_t ino;               /* As the kernel knows it, like `parent`. */
 	struct control_name *names; /* NULL unless it is a control directory. */
 	unsigned names_n;
@@ -58,7 +61,7 @@ struct listing {
 	struct mutex lock;
 	uint64_t parent GUARDED_BY(lock);       /* 0: ".." is `ino` itself. */
 	struct store_dir *dir GUARDED_BY(lock); /* NULL: no view is pinned. */
-	/* The number at which list_restart() began the current run. */
+	/* The lowest number that is valid in `dir`; see list_restart(). */
 	uint64_t first GUARDED_BY(lock);
 	uint64_t position GUARDED_BY(lock); /* The last number read from dir. */
 	uint64_t highest GUARDED_BY(lock);  /* The highest number assigned. */
@@ -217,7 +220,10 @@ static int listing_pin(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 	struct inode self;
 	int rv = fs_getattr(fs, l->ino, &self);
 
-	/* If the tree was pruned, fs_getattr() has already failed. */
+	/*
+	 * Prefer the view that past.h may have kept of this tree. If the tree
+	 * was pruned, fs_getattr() has already failed.
+	 */
 	if (rv == 0 && past_contains(l->ino)) {
 		view = past_ref_view(&fs->past, l->ino);
 	}
@@ -429,7 +435,10 @@ static bool list_add(struct list_buf *b, const char *name, uint64_t ino,
 	return true;
 }
 
-/* Begins a new run of numbers after `name`, which stands for number `n`. */
+/*
+ * Continues the listing after `name`, which stands for the number `n`. The
+ * names that follow get numbers above all earlier ones.
+ */
 static int list_restart(struct listing *l, uint64_t n, const char *name,
 			size_t len) REQUIRES(l->lock)
 {
@@ -498,7 +507,10 @@ static int list_seek(struct fs *fs, struct listing *l, uint64_t offset)
 	return rv != 0 ? rv : list_skip(l, n);
 }
 
-/* The library can store a key that a control file hides from the mount. */
+/*
+ * Returns true for a key that a control file of the same name hides from the
+ * mount. The library can store such a key.
+ */
 static bool is_hidden(const struct listing *l, const struct store_dirent *entry)
 {
 	return control_is_reserved(stale_to_store(l->ino), entry->name);
@@ -569,7 +581,7 @@ static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
 	return 0;
 }
 
-/* Returns -EINTR from INTERRUPT_GRACE_MS after a signal on, else -EAGAIN. */
+/* Returns -EINTR once a signal is INTERRUPT_GRACE_MS old, else -EAGAIN. */
 static int check_interrupt(struct readdir_request *args)
 {
 	if (!fuse_req_interrupted(args->base.req)) {
@@ -728,7 +740,7 @@ void readdir_restore(struct fs *fs, const struct saved *record)
 					   SHARE_HANDLES, LISTING_HANDLES));
 
 	if (control_ops_of(fs, s->ino)->list != NULL) {
-		listing_free(fs, l); /* Listing it would need a read barrier. */
+		listing_free(fs, l); /* Its names need a read barrier. */
 		return;
 	}
 	if (s->ino >= CONTROL_INO_MIN) {

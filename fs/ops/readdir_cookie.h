@@ -1,8 +1,8 @@
 /*
  * Maps the numbers behind readdir offsets to names, so that seekdir(3) works
- * after a directory's view is released. To stay within
- * READDIR_COOKIE_BYTES_MAX and the user's share, it keeps only every second,
- * fourth, ... name of a large directory.
+ * after a directory's view is released (see readdir.c). A "cookie" is one
+ * number with its name. To stay within READDIR_COOKIE_BYTES_MAX and the user's
+ * share, only every second, fourth, ... name of a large directory gets one.
  *
  * Thread: any, one at a time.
  */

@@ -1,7 +1,7 @@
 /*
- * FLUSH, FSYNC and RELEASE: commits the deferred changes of a handle and
- * releases its locks, in this order, so that a change made under a lock is
- * applied while the lock is held.
+ * Handles FLUSH, FSYNC and RELEASE. They commit a handle's deferred create or
+ * truncation (fs/file/deferred.h) and release its locks, in this order, so that
+ * a change made under a lock is applied while the lock is held.
  *
  *   FUSE worker  fs_op_flush()      inspects the caller
  *   work queue   flush_inspected()  commits at the opener's last close
@@ -104,7 +104,10 @@ static void warn_once(struct fs *fs, atomic_bool *warned, const char *reason)
 	}
 }
 
-/* Commits only at the opener's last FLUSH. If in doubt, RELEASE commits. */
+/*
+ * Continues a FLUSH once /proc has shown whether it is the opener's last close,
+ * and commits the deferred change if so. If that is unknown, RELEASE commits.
+ */
 static void flush_inspected(struct request *r, int result)
 {
 	struct fs *fs = fs_of(r);
@@ -135,9 +138,10 @@ static void flush_inspected(struct request *r, int result)
 }
 
 /*
- * Continues on the work queue, because the next step may inspect the caller
- * again, which this thread must not do. The FLUSH that a shell causes before
- * its write needs no further step, and is answered here.
+ * Receives the result of inspecting the caller. The FLUSH that a shell causes
+ * before its write needs no further step, and is answered here. Any other
+ * continues on the work queue, because its next step may inspect the caller
+ * again, which this thread must not do.
  */
 static void inspected_cb(void *ctx, enum caller_flush_result result)
 {
@@ -228,8 +232,9 @@ void fs_op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync,
 }
 
 /*
- * Logs once that the daemon may not see callers' system calls. Yama hides
- * nothing else, so flush_inspected() does not notice it.
+ * Logs once that the daemon was refused a look at a caller's system call. The
+ * kernel's Yama module hides only the system call, so flush_inspected() does
+ * not notice that restriction.
  */
 static void warn_if_denied(struct fs *fs)
 {
@@ -249,7 +254,7 @@ void fs_op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct fs *fs = fs_of_req(req);
 	struct handle *handle = handle_find(&fs->files, fi->fh);
 
-	/* The handle of a crashed daemon can no longer write. */
+	/* A handle that a crashed daemon opened counts as read-only. */
 	page_cache_release(&fs->page_cache, ino,
 			   handle != NULL ? fi->flags : O_RDONLY);
 	reply_status(req, 0);

@@ -11,19 +11,20 @@
 void reply_fill_entry(struct fuse_entry_param *out, const struct inode *inode);
 
 /*
- * Replies with such an entry, and counts the kernel's new reference. `name` is
- * as for refs_add().
+ * Replies with an uncached entry, and counts the kernel's new reference. `name`
+ * is as for refs_add().
  */
 void reply_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
 		 const char *name);
 
 /*
- * Does the same for a LOOKUP, and frees r. The kernel may cache the name for
- * `cache_s` seconds, but the attributes only under .rev (see invalidate.h).
+ * Replies to a LOOKUP like reply_entry(), and frees r. The kernel may cache the
+ * name for `cache_s` seconds, but the attributes only under .rev (see
+ * invalidate.h).
  */
 void reply_lookup(struct request *r, const struct inode *inode, double cache_s);
 
-/* The rest reply and free r. A `status` other than 0 is sent as the error. */
+/* The functions below reply and free r. A nonzero `status` is the error. */
 void reply_attr(struct request *r, const struct inode *inode, double cache_s);
 void reply_data(struct request *r, int status, const char *buf, size_t size);
 void reply_written(struct request *r, int status);

@@ -49,7 +49,7 @@ static void reply_create(struct request *r, struct handle *handle,
 	page_cache_open(&fs->page_cache, inode->ino, flags);
 	inotify_note_entry(fs->inotify, inode);
 	if (fuse_reply_create(count_success(r->req), &entry, &fi) != 0) {
-		/* It was interrupted, so the kernel holds no reference. */
+		/* The CREATE was interrupted: the kernel got no reference. */
 		page_cache_release(&fs->page_cache, inode->ino, flags);
 		refs_forget(&fs->files, inode->ino, 1);
 		release_handle(fs, handle);
@@ -76,9 +76,10 @@ static struct inode provisional_inode(const struct command *c,
 }
 
 /*
- * Returns true if the create may wait for the first write. A caller outside the
- * daemon's pid namespace (tid 0) would wait in its own lookups of the file, so
- * its create is deferred only with O_TRUNC.
+ * Returns true if the create may be deferred until the first write. A caller
+ * outside the daemon's pid namespace (tid 0) cannot be recognised as the
+ * creator, so its own lookups of the file would wait. Its create is therefore
+ * deferred only with O_TRUNC.
  */
 static bool is_deferrable(struct request *r)
 {
@@ -89,8 +90,9 @@ static bool is_deferrable(struct request *r)
 }
 
 /*
- * Retries at the next tick. A deferred create needs an inode number, and the
- * node has none reserved until shortly after its session has opened.
+ * Repeats the CREATE at the next periodic tick. A deferred create needs an
+ * inode number, and the node has none reserved until shortly after its session
+ * has opened.
  */
 static void await_inode_number(struct request *r)
 {
@@ -215,7 +217,11 @@ static void write_done(struct request *r, int status)
 	struct io_request *io = io_request_of(r);
 
 	if (status == 0 && r->inode.ino == 0) {
-		status = -ESTALE; /* An orphan that a snapshot has replaced. */
+		/*
+		 * The file was an orphan, and a snapshot has replaced the
+		 * database.
+		 */
+		status = -ESTALE;
 	}
 	if (deferred_write_end(&fs_of(r)->files, io, status, write_start)) {
 		r->write_size = io->size;

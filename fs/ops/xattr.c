@@ -88,8 +88,9 @@ static void getxattr_after_barrier(struct request *r, int status)
 }
 
 /*
- * Commits the deferred change that a computed value depends on. A fence does
- * not depend on a truncation, which can thus stay atomic with the next write.
+ * Commits the deferred create or truncation that a computed attribute depends
+ * on, and then reads it. The attribute `fence` does not depend on a truncation,
+ * which therefore stays deferred and atomic with the next write.
  */
 static void getxattr_start(struct request *r, int status)
 {
@@ -193,8 +194,9 @@ static void reply_names(struct request *r, int status)
 }
 
 /*
- * Listing the names also steps over removed ones, so reply_names() runs as a
- * long job. A file without names is answered at once.
+ * Answers at once if the file has no attributes. Otherwise reply_names() runs
+ * as a long job on the work queue, because listing the names must also step
+ * over removed ones.
  */
 static void listxattr_after_barrier(struct request *r, int status)
 {

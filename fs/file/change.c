@@ -4,8 +4,9 @@
 #include "store/base/check.h"
 
 /*
- * An event without a row leaves the state as it is. A suspended change can be
- * skipped, because its commit may have been in flight already.
+ * An event without a row leaves the state as it is. The suspended states accept
+ * ON_SKIP, because a commit may already have been in flight when the change was
+ * suspended.
  */
 static const struct {
 	enum change_state from;

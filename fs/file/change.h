@@ -1,6 +1,8 @@
 /*
- * The states of a handle's deferred change. deferred.h says when they occur,
- * and change.c has the transitions.
+ * The states of a handle's deferred create or truncation. deferred.h says when
+ * they occur, and change.c has the transitions. A change is "suspended" once
+ * its program has been given an error. A truncation is "skipped" if its commit
+ * kept what others have written, and "revived" if the handle writes after that.
  *
  *   state              a commit              the next WRITE
  *   NONE               -                     writes in place, or creates
@@ -11,9 +13,9 @@
  *   REVIVED            empties the file      replaces the contents
  *   REVIVED_SUSPENDED  -                     resumes
  *
- * Whether the file exists yet is a state of the file, which all its handles
- * share. So TRUNCATE also creates a provisional file, and a suspended CREATE is
- * NONE.
+ * Whether the file exists in the store yet is a state of the file, which all
+ * its handles share. So committing TRUNCATE also creates the file if it is
+ * still provisional, and CREATE needs no suspended state: it becomes NONE.
  *
  * Thread: any.
  */
@@ -37,12 +39,15 @@ enum change_event {
 	ON_SUSPEND,  /* The program gets an error, or was killed. */
 	ON_RESUME,   /* The program writes again. */
 	ON_SKIP,     /* A commit kept what other writers have written. */
-	ON_ACCEPT,   /* The program reads those contents, or seeks their end. */
+	ON_ACCEPT,   /* The program reads the kept data, or seeks to its end. */
 	ON_REVIVE,   /* After a skip, the program writes or resizes. */
 	ON_END,      /* The change is committed or dropped. */
 };
 
-/* What is in flight for a handle's truncation. A CREATE is in file.creating. */
+/*
+ * Which request is in flight for a handle's truncation. A CREATE in flight is
+ * recorded in file.creating instead.
+ */
 enum change_flight {
 	FLIGHT_NONE,
 	FLIGHT_OPEN,   /* The OPEN waits for WRITEs, and reads the old value. */

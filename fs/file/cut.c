@@ -1,6 +1,7 @@
 /*
- * The "cut" of deferred.h: removes the old value from before the bytes that
- * other nodes have appended since the open, by a compare-and-swap.
+ * Completes a deferred truncation of a file to which other nodes have appended
+ * since the open. A compare-and-swap removes the old value and keeps the
+ * appended bytes. deferred.h calls this a "cut".
  *
  * Thread: the work queue; commands end on the loop and apply threads.
  */
@@ -11,7 +12,7 @@
 #include "fs/file/lock_owner.h"
 #include "fs/file/swap.h"
 
-/* The attempts end at either limit, because local writers wait for them. */
+/* The cut is given up at either limit, because local writers wait for it. */
 enum { CUTS_MAX = 10, CUTS_MS = 1000 };
 
 static void attempt(struct request *r, int status);
@@ -42,8 +43,9 @@ static void attempt(struct request *r, int status)
 	const struct handle *h = r->handle;
 	struct inode *found = &commit->found;
 	/*
-	 * RELEASE unlocks without waiting for the cut. Skip the cut after that,
-	 * or the file would change under the lock's next holder.
+	 * Closing the file (RELEASE) unlocks it without waiting for the cut.
+	 * Skip the cut after that, or the file would change under the lock's
+	 * next holder.
 	 */
 	const bool was_unlocked =
 		r->proposal.fence != 0 && lock_owner_io_fence(files, h, 0) == 0;

@@ -6,15 +6,17 @@
  *   create with O_TRUNC  CREATE or replace, + data   exclusive CREATE
  *   create (`>> key`)    exclusive CREATE, + data    exclusive CREATE
  *
- * If the name exists by then, the provisional inode number becomes an alias of
- * the existing file, and the data goes there. In a sticky directory the owner
- * of that file is checked first, so every CREATE there is exclusive.
+ * A new file is "provisional" until its CREATE is committed. If another file
+ * has the name by then, the provisional inode number becomes an "alias" of that
+ * file, and the data goes there. In a sticky directory the owner of that file
+ * is checked first, so every CREATE there is exclusive.
  *
  *   provisional --CREATE--> creating --0, EEXIST--> committed, or alias
  *        ^                     |
  *        `-------error---------'
  *
- * change.h has the states of each handle's change.
+ * change.h explains the states of each handle's change, such as "suspended" and
+ * "skipped". To "park" a request is to let it wait (park.h).
  *
  * Thread: any; commands end on the loop and apply threads.
  */
@@ -57,7 +59,7 @@ bool deferred_truncate_begin(struct files *files, struct request *r,
 	bool parked;
 
 	mutex_lock(&files->lock);
-	handle->flight = FLIGHT_OPEN; /* New writers wait for it. */
+	handle->flight = FLIGHT_OPEN; /* New writers wait for this OPEN. */
 	handle->process = process;
 	handle->truncated_ns = clock_realtime_ns();
 	handle->truncated_by = r->uid;
@@ -203,9 +205,10 @@ static void postpone(struct files *files, struct handle *handle,
 }
 
 /*
- * Returns true if another user may have planted the existing file, much as the
- * sysctl fs.protected_regular does. A user can also move one of root's files
- * into place, so such a file must be as private as the new one would have been.
+ * Returns true if another user may have planted the existing file as a trap;
+ * the sysctl fs.protected_regular makes a similar check. A user can also move
+ * one of root's files into place, so root's file is trusted only if it is as
+ * private as the new one would have been.
  */
 static bool may_be_planted(const struct file *file, const struct inode *inode)
 {
@@ -217,8 +220,8 @@ static bool may_be_planted(const struct file *file, const struct inode *inode)
 
 /*
  * Returns 0 if a create may use the existing inode that has its name. The
- * kernel has not checked that inode's mode, because it believes that the caller
- * has created the file.
+ * permissions are checked here, because the kernel believes that the caller has
+ * created the file, and has not checked them.
  */
 static int check_existing(const struct file *file, const struct inode *inode)
 {
@@ -277,7 +280,10 @@ static int end_create(struct files *files, const struct request *r,
 	}
 	waiters = park_take(files, file);
 	mutex_unlock(&files->lock);
-	/* If only the WRITE was at fault, the others retry without its data. */
+	/*
+	 * If only the WRITE was at fault, wake the waiters with 0, so that they
+	 * retry the create without its data.
+	 */
 	park_wake(waiters, writer != NULL && is_request_specific(r, status)
 				   ? 0
 				   : status);
@@ -317,7 +323,10 @@ static void end_truncate(struct files *files, const struct request *r,
 	} else {
 		postpone(files, handle, r, status);
 	}
-	/* While the change is pending, woken requests would wait again. */
+	/*
+	 * If the error concerns only this request, the waiters may go on. But
+	 * not while the change is pending, because they would only wait again.
+	 */
 	may_continue = is_request_specific(r, status) &&
 		       !change_is_pending(handle->change);
 	own = park_take(files, &handle->flight);
@@ -342,7 +351,11 @@ static void fill_create(const struct file *file, bool exclusive,
 	c->gid = file->gid;
 	if (exclusive || file->in_sticky_dir) {
 		c->flags = COMMAND_EXCLUSIVE;
-	} else { /* O_TRUNC may hit a file that another user created. */
+	} else {
+		/*
+		 * O_TRUNC may overwrite a file that another user has created,
+		 * so clear its set-ID bits as a write would.
+		 */
 		c->flags = file->attr.uid == 0 ? 0 : COMMAND_KILL_SUID;
 	}
 }
@@ -434,8 +447,8 @@ queue_commit(struct files *files, struct file *file, struct handle *handle,
 	handle->flight = FLIGHT_COMMIT;
 	if (change_is_revived(handle->change)) {
 		/*
-		 * No COMMAND_KILL_SUID: the change that follows clears set-ID
-		 * bits.
+		 * Omit COMMAND_KILL_SUID: the write or resize that revived the
+		 * truncation follows, and clears the set-ID bits.
 		 */
 		c->type = COMMAND_SETATTR;
 		c->set = COMMAND_SET_SIZE;
@@ -463,8 +476,9 @@ static void queue_create_only(struct files *files, struct file *file,
 }
 
 /*
- * Does what must wait until files->lock is released: proposes the queued
- * commits and watches `parked`, if any. Returns true if a request is parked.
+ * Proposes the queued commits, and calls request_watch() for `parked` unless
+ * that is NULL. Both must be done after files->lock is released. Returns true
+ * if a request is parked.
  */
 static bool send_commits(struct work *commits, struct request *parked)
 {
@@ -649,7 +663,8 @@ bool deferred_resolve(struct files *files, uint64_t ino,
 		return false;
 	}
 	if (scope == DEFERRED_OF_CALLER) {
-		process = caller_pid(r->tid); /* Reads /proc, so unlocked. */
+		/* This reads /proc, so files->lock must not be held. */
+		process = caller_pid(r->tid);
 		if (process == 0) {
 			scope = DEFERRED_CREATE_ONLY;
 		}
@@ -709,7 +724,10 @@ static void check_before_read(struct request *r, int status)
 	int rv = status != 0 ? status
 			     : find_newer_contents(io->files, r->handle);
 
-	r->confirmed = false; /* A locked file needs a stricter barrier. */
+	/*
+	 * Make the READ pass its own barrier, which is stricter under a lock.
+	 */
+	r->confirmed = false;
 	if (rv > 0 &&
 	    deferred_commit_wait(io->files, r->handle, r, r->resume)) {
 		return;
@@ -745,9 +763,10 @@ bool deferred_resolve_for_read(struct files *files, struct request *r,
 /* ---- Waiting for the first write ------------------------------------ */
 
 /*
- * Resumes a request that waited for a first write. -EINTR also arrives when the
- * wait is over, or when that write was interrupted. In those cases the step
- * gets 0, and checks again.
+ * Resumes a request that waited for a file's first write. -EINTR need not mean
+ * that the caller was interrupted: it also arrives at the wait's deadline, or
+ * when that write was interrupted. In those cases the step gets 0, and checks
+ * again.
  */
 static void first_write_resumed(struct request *r, int status)
 {
@@ -765,7 +784,10 @@ static bool await_first_write(struct files *files, struct file *file,
 			      struct request *r, request_step step,
 			      struct work **commits) REQUIRES(files->lock)
 {
-	/* A caller without a pid may be the opener, and wait for itself. */
+	/*
+	 * A caller without a pid may be the opener, which would wait for
+	 * itself. So it gets the short wait.
+	 */
 	uint64_t wait_ms = is_truncated(file) && r->tid != 0
 				   ? DEFERRED_WAIT_LONG_MS
 				   : DEFERRED_WAIT_SHORT_MS;
@@ -849,7 +871,8 @@ bool deferred_await_dir(struct files *files, uint64_t parent, struct request *r,
 	if (file == NULL) {
 		return false;
 	}
-	caller_get_ancestry(r->tid, &ancestry); /* Reads /proc, so unlocked. */
+	/* This reads /proc, so files->lock must not be held. */
+	caller_get_ancestry(r->tid, &ancestry);
 	mutex_lock(&files->lock);
 	file = find_provisional_in(files, parent, r, &ancestry);
 	if (file != NULL) {
@@ -929,7 +952,10 @@ bool deferred_overlay(struct files *files, uint64_t ino, pid_t tid,
 	pid_t process;
 
 	if (changed_at(files, ino, is_dir, 0, &ignored) == 0) {
-		/* A skipped truncation needs the reported size too. */
+		/*
+		 * Record the size even so: the first WRITE after a skipped
+		 * truncation compares its offset with it.
+		 */
 		note_reported_size(files, ino, inode->size);
 		return true;
 	}
@@ -967,9 +993,10 @@ enum write_action {
 /*
  * Fills in the WRITE's command, and advances the handle's deferred change.
  *
- * Only a write at the start of the file carries the deferred change. A page of
- * a mapping never does: the kernel writes it through any writable handle, so it
- * need not come from the handle's program.
+ * Only a write at the start of the file, or an append, commits the deferred
+ * change in its own command. A page of a mapping never does: the kernel writes
+ * it through any writable handle, so it need not come from the handle's
+ * program.
  */
 static enum write_action
 prepare_write(struct files *files, struct io_request *io, struct work **commits)
@@ -1055,12 +1082,14 @@ static void recheck_truncate(struct request *r, int status)
 }
 
 /*
- * Returns true if the first write after a deferred truncation starts at the old
- * size, which would prefix the new value with NUL bytes, and the writer may
- * have been given that size. The writer can get that size in two ways.
- * fstat(2), which fseek(3) uses, has no handle, so only a caller known to be
- * the opener gets size 0. lseek(2) has a handle, but returns the last size that
- * the kernel received for any caller.
+ * Returns true if the first write after a deferred truncation starts at the
+ * file's old size, and the writer may have been told that size. Such a write
+ * would prefix the new value with NUL bytes. A writer can be told the old size
+ * in two ways:
+ * - fstat(2), which fseek(3) uses, names no handle, so only a caller known to
+ *   be the opener gets size 0.
+ * - lseek(2) names a handle, but returns the last size that the kernel received
+ *   for any caller.
  */
 static bool follows_old_size(struct files *files, const struct io_request *io)
 {

@@ -32,8 +32,9 @@
  *   overwritten           is "skipped", as is a cut that does not succeed
  *
  * Local appends never need a cut: the open waits for those in flight, and later
- * ones wait for the commit. The store does not tell whether all old bytes were
- * overwritten, so after a skip the first WRITE still replaces the contents.
+ * ones wait for the commit. After a skip, some of the old bytes may remain, and
+ * the store cannot tell. The handle's first WRITE therefore still replaces the
+ * contents.
  *
  * These obstacles, if they arise after the open, cause a skip:
  *
@@ -58,10 +59,10 @@
  * WRITE drops the truncation and writes into the file as it is. A change that
  * fails to commit at RELEASE is lost. change.h lists all states.
  *
- * The functions that take a `step` can park the request, which holds no thread.
- * step(r, status) then follows, usually on the work queue. Unless stated
- * otherwise, they return true if they parked r, and false if the caller still
- * owns it.
+ * The functions that take a `step` can "park" the request r: it then waits
+ * without holding a thread, and step(r, status) follows, usually on the work
+ * queue. Unless stated otherwise, they return true if they parked r, and false
+ * if the caller still owns it.
  *
  * Thread: any.
  */
@@ -87,9 +88,9 @@ int deferred_truncate_end(struct files *files, struct handle *handle,
 			  int status);
 
 /*
- * Makes a skipped truncation of r->handle pending again, now unconditionally.
- * Call it before a change of the size, which counts as the handle's first
- * write.
+ * If the truncation of r->handle was skipped, makes it pending again. It will
+ * then also remove what others have written. Call this before a change of the
+ * size, which counts as the handle's first write.
  */
 void deferred_revive_skipped(struct files *files, const struct request *r);
 
@@ -133,19 +134,20 @@ bool deferred_resolve(struct files *files, uint64_t ino,
 		      request_step step);
 
 /*
- * Like deferred_resolve(), so that a process reads what it truncated through
- * another descriptor. A change in r->handle itself stays deferred, unless
- * another program has created or written the file. r is an io_request.
+ * Like deferred_resolve(), before a READ, so that a process sees a truncation
+ * that it made through another descriptor. The change of r->handle itself stays
+ * deferred, unless another program has created or written the file. r must be
+ * an io_request.
  */
 bool deferred_resolve_for_read(struct files *files, struct request *r,
 			       request_step step);
 
 /*
- * Parks a LOOKUP of a provisional name, by a caller not known to have created
- * it, until the first write commits the file. The file is committed empty
- * DEFERRED_WAIT_LONG_MS after an open with O_TRUNC, whose value should not be
- * seen empty, or DEFERRED_WAIT_SHORT_MS after any other. On status 0, `step`
- * must call this function again.
+ * Parks a LOOKUP of a provisional name until the first write commits the file.
+ * This is for callers that are not known to have created the file. If no write
+ * comes, the file is committed empty DEFERRED_WAIT_SHORT_MS after its open.
+ * With O_TRUNC that time is DEFERRED_WAIT_LONG_MS, because such a value should
+ * not be seen empty. On status 0, `step` must call this function again.
  */
 bool deferred_await_name(struct files *files, struct request *r,
 			 request_step step);
@@ -158,10 +160,11 @@ bool deferred_await_dir(struct files *files, uint64_t parent, struct request *r,
 			request_step step);
 
 /*
- * Applies the deferred changes of the process of `tid` to *inode: the size of a
- * file that it truncated, and the times of that file or of a directory in which
- * it created one. Returns false if any process has such a change, so that the
- * attributes depend on the caller or are about to change.
+ * Adjusts *inode so that the process of `tid` sees its own deferred changes. A
+ * file that it truncated gets size 0 and new times, and a directory in which it
+ * created a file gets new times. Returns false if any process has such a
+ * change. The attributes must then not be cached, because they depend on the
+ * caller or are about to change.
  */
 bool deferred_overlay(struct files *files, uint64_t ino, pid_t tid,
 		      struct inode *inode);
@@ -181,5 +184,5 @@ bool deferred_write_begin(struct files *files, struct io_request *io,
 bool deferred_write_end(struct files *files, struct io_request *io, int status,
 			request_step step);
 
-/* Creates the provisional files that are due. Thread: the tick. */
+/* Creates the provisional files that are due. Thread: the work queue's tick. */
 void deferred_tick(struct files *files);

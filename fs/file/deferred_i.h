@@ -9,7 +9,7 @@ struct commit_request {
 	struct files *files;
 	struct file *file;
 	bool keeps_truncates; /* After the create, truncations stay deferred. */
-	struct inode found; /* The file after the commit, unless it was cut. */
+	struct inode found;   /* The file after the commit; zeroed by a cut. */
 
 	/* Private to cut.c. */
 	request_step after_cut;
@@ -31,7 +31,8 @@ static inline bool has_old_value(const struct handle *handle,
 }
 
 /*
- * Cuts the old value off the file commit->found, if it is still there. `step`
- * receives 0 both after a cut, which zeroes commit->found, and after a skip.
+ * Removes the old value from the start of the file commit->found, if it is
+ * still there, and keeps what was appended. `step` receives 0 whether the cut
+ * succeeds or is skipped. Only a successful cut zeroes commit->found.
  */
 void cut_old_value(struct commit_request *commit, request_step step);

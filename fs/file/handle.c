@@ -166,7 +166,8 @@ bool files_lookup_provisional(struct files *files, const struct file_name *name,
 	if (!found) {
 		return false;
 	}
-	caller_get_ancestry(tid, &ancestry); /* Reads /proc, so unlocked. */
+	/* This reads /proc, so files->lock must not be held. */
+	caller_get_ancestry(tid, &ancestry);
 	mutex_lock(&files->lock);
 	file = file_find_named(files, name);
 	found = file != NULL && file_is_opened_in(file, &ancestry);
@@ -378,7 +379,11 @@ void handle_change(struct files *files, struct handle *handle,
 		   enum change_event event)
 {
 	if (event == ON_SUSPEND || event == ON_SKIP || event == ON_END) {
-		handle->unreported_error = 0; /* A newer result replaces it. */
+		/*
+		 * The new result supersedes an error that has not been reported
+		 * yet.
+		 */
+		handle->unreported_error = 0;
 	}
 	handle_set_change(files, handle, change_after(handle->change, event));
 }

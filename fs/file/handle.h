@@ -2,9 +2,10 @@
  * The table of open files and their handles. It also holds the state of
  * deferred.h, read_view.h, lock_owner.h and refs.h.
  *
- * A new file is provisional until its create is committed, but the kernel gets
- * its inode number at once. If another node creates the same name first, that
- * number is an alias of the other node's file until the kernel forgets it.
+ * A new file is "provisional" until its create is committed, but the kernel
+ * gets its inode number at once. If another node creates the same name first,
+ * that number becomes an "alias": it stands for the other node's file until the
+ * kernel forgets it.
  *
  * The kernel names a handle by its ID. No two daemons of one mount assign the
  * same ID, so a descriptor that has outlived its daemon finds no handle.
@@ -39,7 +40,7 @@ enum {
 /* st_blksize. It makes cp(1) and others write up to 1 MiB in one call. */
 enum { FILE_BLOCK_BYTES = 1024 * 1024 };
 
-/* The lowest ID of a handle. fs/inotify/answer.c uses the one below. */
+/* The lowest ID of a handle. fs/inotify/answer.c uses the ID below it. */
 enum { HANDLE_ID_FIRST = 2 };
 
 /*
@@ -111,7 +112,7 @@ struct handle {
 	bool view_read_start; /* A READ has asked for offset 0. */
 	bool view_ended;      /* Only a backward READ continues the view. */
 	uint64_t view_size;   /* File size in the view; UINT64_MAX: unknown. */
-	bool view_released;   /* The next view must continue the last one. */
+	bool view_released;   /* A view was dropped; the next continues it. */
 	uint64_t view_end;    /* inode.size in the released view. */
 	uint64_t view_rewritten; /* inode.rewritten in the released view. */
 	/* The byte range of the last READ that returned data. */
@@ -153,8 +154,9 @@ struct files {
 	/* Constant once attached. */
 	struct requests *requests;
 	struct store *store;
-	struct ledger *ledger; /* NULL without a keeper. */
-	bool counts_all;       /* Every inode gets a record in refs.h. */
+	/* See fs/saved/ledger.h. NULL without a keeper. */
+	struct ledger *ledger;
+	bool counts_all; /* With -o inotify, refs.h counts all inodes. */
 
 	_Atomic uint64_t next_id; /* Of handles and open directories. */
 
@@ -169,8 +171,8 @@ struct files {
 	/* The orphan inode that the store is deleting, or deleted last. */
 	uint64_t deleting_ino GUARDED_BY(lock);
 	struct inode_ref *refs GUARDED_BY(lock);
-	unsigned kept_open_n GUARDED_BY(lock);   /* Those with `keeps_open`. */
-	unsigned wal_indexes_n GUARDED_BY(lock); /* With `is_wal_index`. */
+	unsigned kept_open_n GUARDED_BY(lock);   /* Refs with `keeps_open`. */
+	unsigned wal_indexes_n GUARDED_BY(lock); /* Refs with `is_wal_index`. */
 	bool wal_indexes_overflowed GUARDED_BY(lock);
 	uint64_t last_owner_id GUARDED_BY(lock);
 	uint64_t last_doubt GUARDED_BY(lock); /* See lock_owner_doubt(). */
@@ -208,14 +210,16 @@ void files_fini(struct files *files);
 void files_attach(struct files *files, struct store *store);
 
 /*
- * Returns any handle that is still open, or NULL, and discards its deferred
- * changes. For the unmount, when no request is in flight any more.
+ * For the unmount, when no request is in flight any more: picks any handle that
+ * is still open, discards its deferred changes, and returns it. Returns NULL if
+ * none is left.
  */
 struct handle *files_abandon_handle(struct files *files);
 
 /*
- * Returns true if the orphan inode is in use; see mount_is_open(). After false,
- * the store deletes it, and new handles of it are `opened_late`.
+ * Returns true if the orphan inode is in use; see mount_is_open(). If this
+ * returns false, the store deletes the inode, and handles that are opened
+ * afterwards are marked `opened_late`.
  */
 bool files_are_open(struct files *files, uint64_t ino);
 
@@ -277,7 +281,7 @@ bool files_lookup_provisional(struct files *files, const struct file_name *name,
 /* Returns true if thread `tid` has opened the file and not closed it. */
 bool files_opened_by(struct files *files, uint64_t ino, pid_t tid);
 
-/* Returns true if the file has a handle, or one that is `for_exec`. */
+/* Returns true if the file has a handle; with `for_exec`, one of execve(2). */
 bool files_have_handle(struct files *files, uint64_t ino, bool for_exec);
 
 /* Returns true if a provisional file has that name. */
@@ -285,7 +289,10 @@ bool files_is_creating(struct files *files, uint64_t parent, const char *name);
 
 /* ---- Private to fs/file/ -------------------------------------------- */
 
-/* These match only handles that have deferred a change. */
+/*
+ * Return true if that process, or one in `ancestry`, has opened the file with a
+ * deferred change. Other handles do not record their process.
+ */
 bool file_is_opened_by(const struct file *file, pid_t process);
 bool file_is_opened_in(const struct file *file,
 		       const struct caller_ancestry *ancestry);

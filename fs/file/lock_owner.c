@@ -1,4 +1,7 @@
-/* Lock owners are kept in short lists, all guarded by files->lock. */
+/*
+ * Implements lock_owner.h, which explains "fence", `told` and "in doubt". The
+ * owners are kept in short lists, all guarded by files->lock.
+ */
 #include "fs/file/lock_owner.h"
 
 #include <errno.h>
@@ -227,8 +230,9 @@ static void note(struct lock_owner *owner, uint64_t start, uint64_t end,
 	owner->notes++;
 	(void)lockset_put(&owner->told, &range);
 	/*
-	 * Failed unlocks split ranges in `told` but not in the store, so the
-	 * store's limits do not bound this list.
+	 * Give up a list that grows too long. The store's limits do not bound
+	 * it, because a failed unlock splits ranges in `told` but not in the
+	 * store.
 	 */
 	if (owner->told.n_held > LOCKSET_WEIGHT_MAX) {
 		lockset_fini(&owner->told);
@@ -326,8 +330,8 @@ static void apply_outcome(struct lock_owner *owner, enum lock_outcome outcome,
 	case LOCK_OUTCOME_RELEASED:
 		if (is_last_request(owner)) {
 			/*
-			 * In doubt, keep the session: a failed request may
-			 * still be queued.
+			 * An owner in doubt keeps its session, because a failed
+			 * request may still be queued.
 			 */
 			if (owner->doubt == 0) {
 				owner->session = 0;

@@ -7,17 +7,22 @@
  * releasing the old owner's locks. The cluster therefore knows each owner by an
  * ID of ours, which is never reused.
  *
- * An owner lives until the last handle that it used is closed, which releases
- * its locks. This applies to every kind of lock, because the kernel neither
- * distinguishes OFD locks from POSIX locks nor sends an unlock for them. Any
- * number of processes may inherit a handle. So when a new owner uses a handle,
- * the handle forgets the owners that hold nothing.
+ * An owner lives until the last handle that it used is closed, and its locks
+ * are then released. This applies to every kind of lock, because the kernel
+ * does not distinguish OFD locks from POSIX locks, and sends no unlock for them
+ * at the close. Any number of processes may inherit a handle. To bound its list
+ * of owners, a handle forgets those that hold nothing whenever a new owner uses
+ * it.
  *
  * Locks belong to the node's session and are lost when it expires. A "fence" is
  * the session that an operation depends on, or 0 for none. A write is applied
  * only in that session, and a read is valid only if the session still exists
  * afterwards. Otherwise both fail with ESTALE until the lost lock is unlocked
  * or the handle is closed.
+ *
+ * `told` lists the locks that an owner's program has been told it holds. After
+ * a request with an unknown outcome, the owner may hold more than that, and is
+ * "in doubt" until fs/lock/trim.h has removed ("trimmed") the excess.
  *
  * Thread: any.
  */
@@ -48,8 +53,8 @@ struct lock_owner {
 	bool is_saved;       /* `told` is in the saved state. */
 	bool is_trimming;
 	/*
-	 * The number of its last failed request, after which it may hold more
-	 * than `told`. 0 if it is not in doubt.
+	 * 0 unless the owner is in doubt. Otherwise the sequence number of its
+	 * last failed request, from files->last_doubt.
 	 */
 	uint64_t doubt;
 	struct lock_claim *claims;
@@ -73,8 +78,8 @@ struct lock_identity {
 /*
  * From now on, keeps *out equal to the number of owners that may hold a lock,
  * which includes those with a request in flight. An owner is counted before its
- * program is told of a lock, so the number is safe to read after a crash. Call
- * it at most once.
+ * program is told of a lock, so the keeper can rely on the number after a
+ * crash. Call this at most once.
  */
 void lock_owner_publish(struct files *files, _Atomic uint32_t *out);
 /* Returns true if any owner may hold a lock. */
@@ -155,9 +160,9 @@ uint64_t lock_owner_io_fence_locked(const struct files *files,
 				    const struct handle *handle,
 				    uint64_t kernel_id) REQUIRES(files->lock);
 /*
- * Returns the fence of a page of a mapping. The kernel does not name the page's
- * writer, so the page depends on all locks of this node on the file, and one
- * lost lock fails the pages of other programs too.
+ * Returns the fence for reading or writing a page of a mapping. The kernel does
+ * not say which program wrote the page, so the fence covers all of this node's
+ * locks on the file. One lost lock thus fails the pages of other programs too.
  */
 uint64_t lock_owner_page_fence(struct files *files,
 			       const struct handle *handle);

@@ -5,7 +5,7 @@
 
 #include "fs/file/park.h"
 
-enum { RIVALS_MAX = 32 }; /* Each can cost a read of /proc. */
+enum { RIVALS_MAX = 32 }; /* Bounds the reads of /proc for one OPEN. */
 
 struct rival {
 	uint64_t id;
@@ -14,8 +14,8 @@ struct rival {
 };
 
 /*
- * Lists the handle's rivals: those opened shortly before it, with O_TRUNC if it
- * has none, or the other way round.
+ * Lists the handles that this OPEN may have to wait for. These "rivals" were
+ * opened shortly before it, and differ from it in the use of O_TRUNC.
  */
 static unsigned list_rivals(struct files *files, struct handle *handle,
 			    int flags, struct rival rivals[RIVALS_MAX])
@@ -26,7 +26,10 @@ static unsigned list_rivals(struct files *files, struct handle *handle,
 
 	mutex_lock(&files->lock);
 	now_ms = clock_ms();
-	handle->arrived_ms = now_ms; /* Waiting does not shorten its turn. */
+	/*
+	 * Set this at each attempt, so that waiting does not shorten the turn.
+	 */
+	handle->arrived_ms = now_ms;
 	if (handle->arrival == 0) {
 		handle->arrival = files->next_id++;
 		handle->opened_to_truncate = (flags & O_TRUNC) != 0;

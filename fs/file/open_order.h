@@ -1,11 +1,13 @@
 /*
- * Keeps `cat key` and `echo v > key` on one node apart.
+ * Keeps `cat key` from printing nothing while `echo v > key` runs on the same
+ * node.
  *
  * O_TRUNC sets the kernel's cached size to 0 until the first write, although
  * the truncation is deferred. A splice(2) or sendfile(2) then copies nothing,
- * without a request. So if a copier (caller_is_copier()) and a truncating
- * writer open the same file, the second OPEN waits until the turn of the first
- * ends: at its close, at a copier's first read(2), or after OPEN_ORDER_MS.
+ * without a request. So a "copier" such as cat (caller_is_copier()) and a
+ * truncating writer take turns with a file: the second OPEN waits until the
+ * turn of the first ends. A turn ends at the close, at a copier's first
+ * read(2), or after OPEN_ORDER_MS.
  *
  * Thread: FUSE workers and the work queue.
  */

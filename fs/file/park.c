@@ -6,7 +6,7 @@
 /* Keeps the IDs of parked requests apart from those that the node assigns. */
 static const uint64_t parked_bit = UINT64_C(1) << 63;
 
-/* Ends the wait with -EINTR. `abandon` is irrelevant: nothing was proposed. */
+/* Ends the wait with -EINTR. Nothing was proposed, so `abandon` is unused. */
 static void park_cancel(void *ctx, uint64_t id, bool abandon)
 {
 	struct files *files = ctx;

@@ -1,6 +1,6 @@
 /*
- * Lets a request wait for an open file without holding a thread. An address
- * names what it waits for:
+ * Lets a request wait for an open file without holding a thread ("parks" it).
+ * An address, the argument `on`, names what the request waits for:
  *
  *   on             until
  *   a file         any commit of it ends

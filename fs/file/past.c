@@ -165,7 +165,7 @@ void past_release_views(struct past_slots *slots, struct store *store,
 		}
 	}
 	mutex_unlock(&slots->lock);
-	while (n > 0) { /* This may close a replaced database, which is slow. */
+	while (n > 0) { /* Unlocked: closing a replaced database is slow. */
 		store_view_close(store, due[--n]);
 	}
 }

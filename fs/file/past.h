@@ -1,19 +1,19 @@
 /*
- * The revisions under .rev/ that the kernel knows.
+ * Maps the inode numbers under .rev/ to the revisions of their trees.
  *
- * An inode number has no room for a revision, so it holds the number of a slot
- * (fs/control/stale.h). When all slots are taken, the least recently used one
- * goes to the next revision under a new number. Inodes with the old number then
- * get ESTALE.
+ * An inode number has no room for a revision, so it holds the number of a
+ * "slot" in this table instead (fs/control/stale.h). When all slots are taken,
+ * the least recently used one is given to the next revision, under a new
+ * number. Inodes with the old number then get ESTALE.
  *
  * Ordinary users have separate slots, so they cannot evict the trees of root
  * and the daemon's user. In such a slot, `name` is the ID of the only user who
  * may read the tree.
  *
- * Listing a directory from the history must step over every name that the
- * directory has had in the history. So a tree that was just frozen keeps the
- * store's view of that moment for its listings. Losing the view, as at a
- * reload, costs only time.
+ * Listing a directory from the history is slow, because it must step over every
+ * name that the directory has had. So when .ctl/frozen hands out the current
+ * tree, the store's view of that moment is kept for the tree's listings. Losing
+ * the view, as at a reload, costs only time.
  *
  * Thread: any.
  */
@@ -79,19 +79,20 @@ void past_restore(struct past_slots *slots, const struct saved *record);
 /* Returns the inode number of a tree's root. `name` identifies its name. */
 uint64_t past_root(struct past_slots *slots, uint64_t revision, uint64_t name);
 
-/* Does the same for a tree that an ordinary user may read. */
+/* Like past_root(), for a tree that only the ordinary user `uid` may read. */
 uint64_t past_user_root(struct past_slots *slots, uint64_t revision, uid_t uid);
 
 /*
- * Returns true if the inode is in that user's tree, or in a user slot that has
- * been reused. A read of the latter then fails with ESTALE.
+ * Returns true if the inode is in a tree of the user `uid`. Also returns true
+ * if its slot is one for ordinary users and has been reused, so that the read
+ * fails with ESTALE rather than EACCES.
  */
 bool past_admits_user(struct past_slots *slots, uint64_t ino, uid_t uid);
 
 /* Returns the revision of the kernel's inode, or 0 if its slot is reused. */
 uint64_t past_revision(struct past_slots *slots, uint64_t ino);
 
-/* Keeps a reference to `view`, whose latest state is the inode's tree. */
+/* Keeps a reference to `view`, which shows the tree that `ino` is in. */
 void past_keep_view(struct past_slots *slots, struct store *store, uint64_t ino,
 		    uint64_t revision, struct store_view *view);
 
@@ -103,8 +104,9 @@ void past_release_views(struct past_slots *slots, struct store *store,
 			uint64_t now_ms);
 
 /*
- * A request leaves a note for the same thread's next request about `key`, which
- * can take it once. A reload or another thread's note may discard it.
+ * A "note" passes a value from one request to the same thread's next request
+ * about `key`, which can take it once. A reload or another thread's note may
+ * discard it.
  */
 void past_leave_note(struct past_slots *slots, pid_t tid, uint64_t key,
 		     int64_t value);

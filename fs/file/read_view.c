@@ -7,9 +7,11 @@
  *   released -> view      the next READ finds that the file was not overwritten
  *   released -> none      reset
  *
- * A reset increments the handle's epoch. A READ of an earlier epoch may have
- * passed its barrier for an older state than later READs need, so it gets a
- * private view that the handle does not keep.
+ * A "released" view is gone, but the handle remembers which version it showed.
+ * A reset forgets that too, and increments the handle's `view_epoch`. A READ
+ * that began in an earlier epoch may have passed its barrier for an older state
+ * than later READs need, so it gets a private view that the handle does not
+ * keep.
  */
 #include "fs/file/read_view.h"
 
@@ -151,7 +153,7 @@ void read_view_note_size(struct files *files, uint64_t ino, uint64_t size)
 	mutex_unlock(&files->lock);
 }
 
-/* Needs no read barrier, because the GETATTR has passed one. */
+/* Needs no read barrier: the GETATTR that reported the new size passed one. */
 void read_view_extend(struct files *files, struct handle *handle, uint64_t end)
 {
 	struct read_view *dropped = NULL;
@@ -204,8 +206,9 @@ static bool has_read_like_tac(const struct handle *handle)
 }
 
 /*
- * Handles a READ at the end of the view. It checks only the local state for
- * appended bytes, since a read barrier would cost every reader a round trip.
+ * Handles a READ at the end of the view, and goes on into appended bytes if
+ * there are any. It looks for them only in the local state, since a read
+ * barrier would cost every reader a round trip.
  */
 static enum read_source read_at_end(struct files *files, struct handle *handle,
 				    struct read_view *view, unsigned *epoch)
@@ -390,7 +393,7 @@ static void expire(struct files *files, struct read_view *view, uint64_t ino)
 	struct inode inode;
 
 	if (store_getattr(files->store, view->state, ino, &inode) != 0) {
-		/* Matches no version, so the next READ fails. */
+		/* No version matches this, so the next READ fails. */
 		inode = (struct inode){.size = UINT64_MAX,
 				       .rewritten = UINT64_MAX};
 	}

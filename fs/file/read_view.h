@@ -15,7 +15,7 @@
  *     the end of the line in this way, and tac reads backwards.
  *
  * Any other READ starts afresh with the latest state, so that a program which
- * polls an open file sees new values. So do
+ * polls an open file sees new values. These READs start afresh too:
  *
  *   - a second READ of offset 0;
  *   - the READ after one that returned end of file, as in `tail -f`, unless the
@@ -23,10 +23,10 @@
  *   - the first READ after a lock was granted, and all READs under the lock.
  *
  * Appending does not make a new version: a reader at the end of its view goes
- * on into the appended bytes. A view expires after READ_VIEW_AGE_MAX_MS or
- * at a reload, and its reader likewise goes on in the latest state. If the file
- * was overwritten by then, the reader gets -ESTALE until it starts afresh, or
- * end of file if it had read everything.
+ * on into the appended bytes. A view expires after READ_VIEW_AGE_MAX_MS or at a
+ * reload, and its reader then goes on in the latest state. If the file was
+ * overwritten meanwhile, the reader gets -ESTALE until it starts afresh, or end
+ * of file if it had read everything.
  *
  * A READ calls read_view_begin(), then read_view_acquire() if it had to pass
  * the read barrier, and finally read_view_end().
@@ -87,7 +87,7 @@ void read_view_extend(struct files *files, struct handle *handle, uint64_t end);
 
 /* Makes the next READ start afresh. */
 void read_view_reset(struct files *files, struct handle *handle);
-/* Releases the view. Later READs may only continue the version `inode`. */
+/* Releases the view, and remembers that it showed the version `inode`. */
 void read_view_release_at(struct files *files, struct handle *handle,
 			  const struct inode *inode);
 
@@ -100,5 +100,5 @@ void read_view_put(struct files *files, struct read_view *view);
 /* Expires some views of at least this age. Returns true if more may be left. */
 bool read_view_expire(struct files *files, uint64_t age_ms);
 
-/* Expires old views. Thread: the tick. */
+/* Expires old views. Thread: the work queue's tick. */
 void read_view_tick(struct files *files);

@@ -51,7 +51,7 @@ void refs_restore(struct files *files, const struct saved *record)
 		.keeps_file = saved->keeps_file != 0,
 		.keeps_open = saved->keeps_open != 0,
 		.is_wal_index = saved->is_wal_index != 0,
-		/* Any name that the kernel was given may be in use. */
+		/* Assume that any name given to the kernel is in use. */
 		.known = {.last = saved->last,
 			  .held = saved->last,
 			  .type = (uint32_t)saved->type,

@@ -14,6 +14,9 @@
  * a fraction of the size of the kernel's inode, and lives no longer.
  * files->lock guards the table.
  *
+ * With a keeper, the records are copied to the "ledger", shared memory that
+ * outlives the daemon (fs/saved/ledger.h).
+ *
  * Thread: any.
  */
 #pragma once
@@ -22,15 +25,16 @@
 
 /*
  * Limits the FIFOs and sockets that count as open, because --max-inodes does
- * not count open orphans. One beyond the limit keeps working if it is removed
- * while open, but has no attributes.
+ * not count open orphans. If a FIFO or socket beyond the limit is removed while
+ * open, it keeps working but has no attributes.
  */
 enum { REFS_KEPT_OPEN_MAX = 16384 };
 
 /*
- * Limits the records of *-shm files. --max-inodes does not, because the kernel
- * also keeps inodes that were removed without its knowledge. Beyond the limit,
- * every file is taken for a WAL index, which at worst refuses a lock.
+ * Limits the records of *-shm files, which may be SQLite's WAL indexes.
+ * --max-inodes does not bound them, because the kernel also keeps inodes that
+ * were removed without its knowledge. Beyond the limit, every file is treated
+ * as a WAL index, which at worst refuses a lock.
  */
 enum { REFS_WAL_INDEXES_MAX = 65536 };
 
@@ -38,8 +42,8 @@ enum { REFS_WAL_INDEXES_MAX = 65536 };
 struct known_inode {
 	uint64_t parent; /* A directory's parent in the last reply. */
 	/*
-	 * Its revision in the first reply, in the last reply, and in the last
-	 * reply after which the kernel may hold the name.
+	 * The inode's revision in three replies to the kernel: the first, the
+	 * last, and the last that may have left its name in use.
 	 */
 	uint64_t first;
 	uint64_t last;
@@ -79,7 +83,7 @@ void refs_forget_all(struct files *files);
 /* Returns true if the kernel may know the inode by a name that ends in -shm. */
 bool refs_is_wal_index(struct files *files, uint64_t ino);
 
-/* Adopts a record of the ledger. */
+/* Restores a record that the previous daemon left in the ledger. */
 void refs_restore(struct files *files, const struct saved *record);
 
 /* Updates the ledger after a change of the record. */

@@ -6,10 +6,10 @@
 
 #include "fs/file/handle.h"
 
-/* Releases the read views. Control files are left to the caller. */
+/* Saves for a reload, and releases the read views. Skips control files. */
 void files_save(struct files *files, struct ledger *state);
 
-/* Call these after refs_restore(), whose records keep such files alive. */
+/* Call these after refs_restore(), whose records keep the files alive. */
 void files_restore_provisional(struct files *files, const struct saved *record);
 void files_restore_alias(struct files *files, const struct saved_alias *alias);
 

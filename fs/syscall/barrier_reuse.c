@@ -23,7 +23,7 @@ struct last_barrier {
 	bool is_dir;
 	uint64_t found; /* The inode whose GETATTR must follow, or 0. */
 
-	/* These stay valid from one component of a path to the next. */
+	/* The next three fields stay valid throughout one path walk. */
 	bool has_call;
 	struct caller_syscall call;
 	/* The result of submounts_absent() at the first directory, or 0. */
@@ -85,8 +85,8 @@ static bool open_checks(unsigned long flags, bool is_dir)
 }
 
 /*
- * The same for access(2). On a read-only file system, W_OK fails before the
- * permissions are checked.
+ * Returns true if this access(2) checks permissions. On a read-only file
+ * system, W_OK fails before that check.
  */
 static bool access_checks(unsigned long mode, bool is_dir)
 {
@@ -98,9 +98,10 @@ static bool access_checks(unsigned long mode, bool is_dir)
  * found, even at the end of its path. Otherwise the GETATTR might belong to a
  * later call that has another path in the same buffer.
  *
- * No call sends one for a file in the middle of its path, or for a link that it
- * follows. But a later call begins at such an inode only through a descriptor
- * or a bind mount; docs/reference/kernel.md lists that exception.
+ * No call sends a GETATTR for a file in the middle of its path, or for a link
+ * that it follows, so the result can be wrong for those. That matters only if a
+ * later call begins at such an inode, through a descriptor or a bind mount;
+ * docs/reference/kernel.md lists that exception.
  */
 static bool getattr_follows(const struct caller_syscall *call, bool is_dir)
 {
@@ -152,15 +153,17 @@ bool barrier_reuse_take(struct barrier_reuse *reuse, pid_t tid, uint64_t ino)
 		(ino == 0 || (ino == last.found && is_same_call(reuse, &last)));
 
 	if (reused && last.has_call) {
-		last.covered = false; /* Until this request is answered. */
+		/* barrier_reuse_record() sets this again before the reply. */
+		last.covered = false;
 		put_record(reuse, &last);
 	}
 	return reused;
 }
 
 /*
- * Returns true if the thread can reach no submount. A call whose path enters a
- * submount at a directory sends no GETATTR for that directory.
+ * Returns true if the thread can reach no "submount", a file system that is
+ * mounted inside this mount. A call whose path enters a submount at a directory
+ * sends no GETATTR for that directory.
  */
 static bool has_no_submounts(struct barrier_reuse *reuse,
 			     struct last_barrier *record)

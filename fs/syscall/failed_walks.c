@@ -1,5 +1,5 @@
 /*
- * A list of notes; see failed_walks.h.
+ * Keeps the notes about LOOKUPs whose error was delayed; see failed_walks.h.
  *
  * All threads outside the daemon's PID namespace have the ID 0. One of them
  * must not use up another's note, so their notes end only by expiring, after
@@ -34,8 +34,9 @@ static void drop(struct failed_walks *walks, struct failed_walk *note)
 }
 
 /*
- * Finds the thread's note for `ino`. With `ino` 0, finds any of its notes for a
- * failed change (EROFS). Drops the expired notes that it passes.
+ * Finds the thread's note for `ino`. With `ino` 0, finds any of its notes whose
+ * error is EROFS, which marks the lookup before a change. Also drops the
+ * expired notes that it comes across.
  */
 static struct failed_walk *find(struct failed_walks *walks, uint64_t tid,
 				uint64_t ino) REQUIRES(walks->lock)
@@ -107,7 +108,10 @@ int failed_walks_add(struct failed_walks *walks, pid_t tid, uint64_t ino,
 void failed_walks_restore(struct failed_walks *walks,
 			  const struct saved *record)
 {
-	(void)add(walks, record, 0); /* They all fitted in the last daemon. */
+	/*
+	 * This cannot fail: all notes fitted into the previous daemon's table.
+	 */
+	(void)add(walks, record, 0);
 }
 
 void failed_walks_confirm(struct failed_walks *walks, pid_t tid, uint64_t ino)
@@ -146,7 +150,8 @@ static struct failed_walk *note_of(struct failed_walks *walks,
 	case FUSE_LINK:
 		return find(walks, in->pid, link->oldnodeid);
 	/*
-	 * These name no inode. Fail them at once, rather than wait for the
+	 * These requests name no inode, so they match any of the thread's notes
+	 * of a failed change. Fail them at once, rather than wait for the
 	 * quorum a second time.
 	 */
 	case FUSE_UNLINK:
@@ -182,7 +187,7 @@ int failed_walks_take(struct failed_walks *walks, const void *message)
 	}
 	call = caller_call_hash((pid_t)in->pid);
 	mutex_lock(&walks->lock);
-	/* A rename can have two notes. */
+	/* Loop, because a rename can have a note for each of its two paths. */
 	while ((note = note_of(walks, in)) != NULL) {
 		if (call == 0 || note->call == 0 || call == note->call) {
 			rv = -(int)note->saved.error;

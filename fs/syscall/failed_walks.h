@@ -3,10 +3,11 @@
  *
  * When the LOOKUP of a known name fails with any error but ENOMEM or EINTR, the
  * kernel drops the name, and unmounts all that is mounted on or below it, in
- * every namespace. A mask over a secret would vanish with the quorum.
+ * every namespace. A mount that hides a secret would thus vanish when the
+ * quorum is lost.
  *
- * So a LOOKUP that cannot pass the read barrier returns the local inode, and
- * the walk is noted here. That inode may be out of date. The thread's next
+ * So a LOOKUP that cannot pass the read barrier succeeds with the local inode,
+ * and leaves a "note" here. That inode may be out of date. The thread's next
  * request for it, normally the GETATTR that checks permissions, therefore gets
  * the error, even if the quorum is back or another daemon has taken over.
  *
@@ -27,7 +28,8 @@
 enum { FAILED_WALKS_MAX = 1024 };
 
 struct failed_walks {
-	struct ledger *ledger; /* Constant. NULL without a keeper. */
+	/* Constant. See fs/saved/ledger.h; NULL without a keeper. */
+	struct ledger *ledger;
 
 	struct mutex lock;
 	struct failed_walk {
@@ -58,6 +60,6 @@ void failed_walks_confirm(struct failed_walks *walks, pid_t tid, uint64_t ino);
 /* Returns the error with which this message of the kernel must fail, or 0. */
 int failed_walks_take(struct failed_walks *walks, const void *message);
 
-/* Adopts a record of the ledger. */
+/* Restores a note that the previous daemon saved (fs/saved/ledger.h). */
 void failed_walks_restore(struct failed_walks *walks,
 			  const struct saved *record);

@@ -12,16 +12,16 @@
  * kernel replaces an inode when a LOOKUP returns a different generation. So
  * before the reply, X gets a new generation in this mount.
  *
- * A new generation breaks open descriptors, so only X may get one. X is the
- * result of the calling thread's last LOOKUP, or the cached name if the kernel
- * caches names (invalidate.h). The cache is then invalidated too, so that the
- * kernel looks X up again.
+ * A new generation breaks open descriptors, so no directory but X may get one.
+ * The daemon takes X to be the result of the calling thread's last LOOKUP. If
+ * the kernel caches names (invalidate.h), X is the inode cached for the name,
+ * and that name is invalidated too, so that the kernel looks X up again.
  *
  * Limits:
  * - A program that has X open, or as its working directory, finds it empty or
  *   gets EIO until it opens X again.
- * - So does, once, a call that looked X up before its generation changed, or
- *   before the cached names were invalidated.
+ * - The same happens, once, to a call that looked X up before its generation
+ *   changed, or before the cached names were invalidated.
  * - X stays dead if another thread has overwritten the caller's table slot.
  * - If another node removes X later, its record stays until it is evicted.
  *
@@ -42,8 +42,9 @@ enum {
 	/* Slots in the table of last LOOKUPs, 280 bytes each. */
 	GENERATION_THREADS_MAX = 256,
 	/*
-	 * Beyond this the oldest directory reverts to GENERATION_FIRST, and the
-	 * kernel replaces its inode once more.
+	 * The most directories that keep a new generation. Beyond this, the
+	 * oldest reverts to GENERATION_FIRST, and the kernel replaces its inode
+	 * once more.
 	 */
 	GENERATION_BUMPED_MAX = 1024,
 };
@@ -52,12 +53,13 @@ struct last_lookup;
 struct bumped_inode;
 
 struct generations {
-	struct ledger *ledger; /* Constant. NULL without a keeper. */
+	/* Constant. See fs/saved/ledger.h; NULL without a keeper. */
+	struct ledger *ledger;
 
 	struct mutex lock;
 	struct last_lookup *lookups GUARDED_BY(lock); /* By thread ID. */
 	struct bumped_inode *bumped GUARDED_BY(lock); /* Oldest first. */
-	/* The last one assigned. */
+	/* The last generation that was assigned. */
 	uint64_t generation GUARDED_BY(lock);
 	_Atomic unsigned bumped_n;
 };
@@ -76,7 +78,7 @@ uint64_t generation_last_lookup(struct generations *generations, pid_t tid,
 
 /* Gives the directory a new generation. */
 void generation_bump(struct generations *generations, uint64_t ino);
-/* Adopts a record of the ledger. */
+/* Restores a record that the previous daemon saved (fs/saved/ledger.h). */
 void generation_restore(struct generations *generations,
 			const struct saved *record);
 /* Discards the generation of a directory that no longer exists. */

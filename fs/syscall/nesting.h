@@ -2,10 +2,12 @@
  * Tells whether a file system may be mounted inside this mount, in any mount
  * namespace. Only then does a failed LOOKUP need failed_walks.h.
  *
- * Other namespaces are not visible. But one gets a nested mount only if a
- * program in it walks into the tree, or if it is a copy of the daemon's
- * namespace while that has a nested mount or a bind mount. So the start of each
- * walk is checked for these, and once either is suspected,
+ * Other namespaces are not visible to the daemon. But another namespace can get
+ * a nested mount in only two ways:
+ * - a program in it walks a path into the tree; or
+ * - it is copied from the daemon's namespace while that has a nested mount or a
+ *   bind mount of the tree.
+ * The start of each path walk is checked for both. Once either is suspected,
  * nesting_is_possible() stays true.
  *
  * Thread: any, while the caller's request is unanswered.
@@ -30,9 +32,9 @@ struct nesting {
 };
 
 /*
- * Starts to watch a mount in which nothing is nested, and whose walks all reach
- * the daemon. Once nesting is suspected, *published is cleared, unless that
- * pointer is NULL.
+ * Starts to watch a mount. Nothing may be nested in it yet, and every path walk
+ * in it must reach the daemon. Once nesting is suspected, *published is set to
+ * 0, which tells the next daemon. `published` may be NULL.
  */
 void nesting_watch(struct nesting *nesting, struct submounts *submounts,
 		   _Atomic uint64_t *published);

@@ -3,11 +3,12 @@
  *
  * After ESTALE the kernel looks every name of the path up again and repeats the
  * call, but only once. The daemon can therefore use ESTALE to refresh a cached
- * name only if the thread has not just had one. A request does not show whether
- * it is such a repeat.
+ * name only if the thread has not just received an ESTALE. A request does not
+ * show whether it is such a repeat, so this module notes the threads.
  *
- * A repeated stat(2) ends unnoticed, so each note also has the inode that the
- * repeated call has reached. An OPEN of another one belongs to a new call.
+ * The daemon cannot see when a repeated stat(2) ends, so a note may outlive its
+ * call. Each note therefore also has the inode that the repeated call has
+ * reached: an OPEN of any other inode belongs to a new call.
  *
  * Thread: any. The lock is a leaf.
  */

@@ -148,7 +148,7 @@ static void is_dying_job(void *data, const atomic_bool *expired)
 
 	(void)expired;
 	if (proc_read_status(q->tid, text) != 0) {
-		/* /proc may hide the processes of others. */
+		/* /proc may just hide the thread, so ask kill(2). */
 		q->answer = kill(q->tid, 0) != 0 && errno == ESRCH;
 	} else {
 		q->answer = has_bit(text, "SigPnd:", SIGKILL - 1) ||

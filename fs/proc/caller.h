@@ -57,17 +57,27 @@ struct caller_syscall {
 	unsigned long instruction;
 };
 
-/* What a system call does with its path. It selects the error for a timeout. */
+/*
+ * What a system call does with its path. This selects the error that the call
+ * gets if its read barrier times out.
+ */
 enum caller_intent {
-	CALLER_READS,    /* Also if the call is not visible. */
-	CALLER_PINS,     /* Keeps the path unchecked, like mount or O_PATH. */
+	CALLER_READS, /* Also if the call is not visible. */
+	/*
+	 * Holds on to the path without a permission check, like mount or
+	 * O_PATH.
+	 */
+	CALLER_PINS,
 	CALLER_MODIFIES, /* Such as unlink, or an open for writing. */
 	CALLER_CREATES,  /* Fails if the path exists, like mkdir or O_EXCL. */
 };
 
 enum caller_intent caller_intent(pid_t tid);
 
-/* Returns a number that is constant during a system call; 0: not visible. */
+/*
+ * Returns a hash that identifies the thread's current system call, or 0 if the
+ * thread is not visible.
+ */
 uint64_t caller_call_hash(pid_t tid);
 
 /*
@@ -77,24 +87,25 @@ uint64_t caller_call_hash(pid_t tid);
 bool caller_may_use_offset(pid_t tid);
 
 /*
- * Returns true if the thread's name is cat, cp, install or busybox. In GNU,
- * uutils and BusyBox, these use read(2) after any error of splice(2) or
- * sendfile(2). Most other programs do so at best after EINVAL, which Linux
- * 7.2 turns into EIO. Does not block.
+ * Returns true if the thread is a "copier": its name is cat, cp, install or
+ * busybox. In GNU, uutils and BusyBox, these programs fall back to read(2)
+ * after any error of splice(2) or sendfile(2). Most other programs fall back at
+ * best after EINVAL, which Linux 7.2 turns into EIO. Does not block.
  */
 bool caller_is_copier(pid_t tid);
 
 /*
- * Returns true if a copier is seen in splice(2) or sendfile(2). Returns false
- * if it may be writing to the mount `device`, because its smaller writes after
- * a fallback would be separate changes.
+ * Returns true if the thread is a copier that is seen in splice(2) or
+ * sendfile(2), so that an error would make it use read(2). Returns false if it
+ * may be writing to the mount `device`, because after the fallback each of its
+ * smaller writes would be a separate change.
  */
 bool caller_can_read_instead(pid_t tid, dev_t device);
 
 /*
- * The next six functions are only for a thread whose LOOKUP or GETATTR is
+ * Call the next six functions only for a thread whose LOOKUP or GETATTR is
  * still unanswered. Reading /proc then waits at most for that thread to fall
- * asleep, so they need no thread switch.
+ * asleep, so they usually do without the thread pool of inspect.h.
  */
 
 /*
@@ -110,10 +121,10 @@ int caller_processor(pid_t tid);
 bool caller_is_opening(pid_t tid);
 
 /*
- * Returns false only if the thread is seen in a call such as stat(2), after
- * which the kernel uses the path for at most a file that the daemon has opened.
- * Other calls may leave a working directory or a mount there. This waits
- * for a thread that is still running.
+ * Returns true if the thread's call may keep the path in use, for example as a
+ * working directory or a mount point. Returns false only if the thread is seen
+ * in a call such as stat(2), after which the kernel uses the path at most for a
+ * file that the daemon has opened. Waits for a thread that is still running.
  *
  * If the path `is_link`, only calls that can stop at a symbolic link count.
  */

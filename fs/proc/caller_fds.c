@@ -16,7 +16,10 @@
 #include "store/base/check.h"
 
 enum {
-	/* BusyBox copies this much at once. Rust's io::copy() asks for more. */
+	/*
+	 * The largest splice(2) or sendfile(2) that counts as a copier's.
+	 * BusyBox copies this much at once; Rust's io::copy() asks for more.
+	 */
 	COPIER_BYTES_MAX = 16 * 1024 * 1024,
 };
 
@@ -32,12 +35,14 @@ static bool is_flushed_inode(const struct caller_flush *flush, uint64_t ino)
 }
 
 /*
- * Checks whether the descriptor at `link` belongs to the file. `ino` is from
- * fdinfo, or NULL before Linux 5.14. Comparing `ino` first avoids accessing the
- * file systems of unrelated descriptors.
+ * Checks whether the descriptor at `link` belongs to the flushed file, and
+ * returns CALLER_LAST_CLOSE if it does not. `ino` is from fdinfo, or NULL
+ * before Linux 5.14. Comparing `ino` first avoids accessing the file systems of
+ * unrelated descriptors.
  *
- * Unlike a mount ID, the device number is the same in all mount namespaces.
- * With these arguments, FUSE answers statx(2) without a request to the daemon.
+ * The mount is recognised by its device number, which unlike a mount ID is the
+ * same in all mount namespaces. With the arguments used here, FUSE answers
+ * statx(2) without a request to the daemon.
  */
 static enum caller_flush_result check_file(const struct caller_flush *flush,
 					   const char *link, const char *ino)
@@ -153,8 +158,9 @@ static bool is_copying(const struct caller_syscall *call)
 }
 
 /*
- * Returns CALLER_LAST_CLOSE if the copier's target is outside the mount.
- * splice(2) shows only a pipe, so any descriptor of cp could be the target.
+ * Returns CALLER_LAST_CLOSE if the copier (see caller_is_copier()) writes to a
+ * file outside the mount. The arguments of splice(2) show only a pipe, so for
+ * any program but cat, every open descriptor could be the target.
  */
 static enum caller_flush_result check_target(const struct caller_query *q,
 					     const struct caller_syscall *call,

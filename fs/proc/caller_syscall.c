@@ -80,9 +80,9 @@ bool caller_syscall_was_denied(void)
 }
 
 /*
- * Reads /proc/TID/syscall. Opening it costs several times as much as reading,
- * so the files of recent callers stay open. A reader takes the file out of its
- * slot meanwhile.
+ * Reads /proc/TID/syscall. Opening that file costs several times as much as
+ * reading it, so the descriptors for recent callers stay open in `slots`. A
+ * reader takes the descriptor out of its slot while it uses it.
  */
 static void read_syscall(pid_t tid, char text[SYSCALL_TEXT_MAX])
 {
@@ -121,9 +121,10 @@ static void read_syscall(pid_t tid, char text[SYSCALL_TEXT_MAX])
 }
 
 /*
- * The kernel shows the system call only while the thread sleeps. A caller
- * queues its FUSE request before it sleeps, so it may still be running, or
- * waiting for a CPU, when the request arrives.
+ * Reads the caller's system call, and with q->retry waits for it to appear. The
+ * kernel shows the call only while the thread sleeps. A caller queues its FUSE
+ * request before it sleeps, so it may still be running, or waiting for a CPU,
+ * when the request arrives.
  */
 void caller_syscall_job(void *data, const atomic_bool *expired)
 {
@@ -146,7 +147,10 @@ void caller_syscall_job(void *data, const atomic_bool *expired)
 	}
 	q->call.stack = strtoul(at, &at, 16);
 	q->call.instruction = strtoul(at, &at, 16);
-	/* An io_uring thread shows the call that created it, at address 0. */
+	/*
+	 * Reject an io_uring thread, which shows the call that created it, with
+	 * an instruction address of 0.
+	 */
 	q->found = isdigit((unsigned char)text[0]) && q->call.instruction != 0;
 }
 
@@ -162,10 +166,10 @@ static bool find_syscall(pid_t tid, bool retry, struct caller_syscall *out)
 }
 
 /*
- * Returns true if /proc cannot block for a thread that waits for a LOOKUP or a
- * GETATTR. execve(2) takes the lock that inspect.h describes only after its
- * path walks, and after the other threads have exited. Older kernels hold such
- * a lock throughout.
+ * Returns true if, on this kernel, reading /proc cannot block for a thread that
+ * waits for a LOOKUP or a GETATTR. Since Linux 5.11, execve(2) takes the lock
+ * that inspect.h describes only after its path walks, and after the other
+ * threads have exited. Older kernels hold such a lock throughout.
  */
 static bool walks_hold_no_lock(void)
 {
@@ -191,7 +195,9 @@ bool caller_get_syscall(pid_t tid, struct caller_syscall *out)
 }
 
 /*
- * Yields to a caller that is still running: usually this thread preempted it.
+ * Like caller_get_syscall(), but waits for a caller that is still running. It
+ * yields the processor first, because usually this thread has preempted the
+ * caller.
  */
 static bool await_syscall(pid_t tid, struct caller_syscall *out)
 {
@@ -214,7 +220,7 @@ int caller_processor(pid_t tid)
 {
 	char name[PROC_PATH_MAX / 2];
 
-	/* The process's stat file would add up all of its threads. */
+	/* Read the thread's own file: the process's would sum all threads. */
 	(void)snprintf(name, sizeof(name), "task/%d/stat", (int)tid);
 	return walks_hold_no_lock()
 		       ? (int)proc_stat_field(tid, name, STAT_PROCESSOR)
@@ -342,7 +348,10 @@ enum caller_watch caller_watch(pid_t tid)
 	if (!walks_hold_no_lock() || !await_syscall(tid, &call)) {
 		return CALLER_MAY_WATCH_ALL;
 	}
-	/* A 32-bit program, which has a low stack, uses other call numbers. */
+	/*
+	 * Treat a 32-bit program as unidentified, because it uses other call
+	 * numbers. It is recognised by its low stack address.
+	 */
 	if (call.number == SYS_fanotify_mark || call.stack <= UINT32_MAX ||
 	    call.number == I386_INOTIFY_ADD_WATCH ||
 	    call.number == I386_FANOTIFY_MARK) {

@@ -23,7 +23,7 @@
 
 enum { SLICE_MS = 25 };
 
-/* The pool thread frees a task that it has started; the timer frees others. */
+/* A task is freed by the pool thread that starts it, or else by the timer. */
 struct task {
 	struct task *prev;
 	struct task *next;

@@ -45,7 +45,7 @@ void inspect_start(inspect_job job, const void *data, size_t size,
 /*
  * Runs the job and waits for it. After a timeout, returns false and leaves
  * `data` unchanged. Further calls then fail at once until the blocked job
- * returns, for at most INSPECT_SUSPEND_MS. Otherwise the timeouts of all
- * requests that are queued for a FUSE worker would add up.
+ * returns, for at most INSPECT_SUSPEND_MS. Without that rule, each request that
+ * is queued for a FUSE worker would wait out a timeout of its own.
  */
 bool inspect_wait(inspect_job job, void *data, size_t size);

@@ -1,6 +1,6 @@
 /*
- * Reads the mount table again whenever poll(2) reports that it has changed; see
- * proc(5) for both.
+ * Reads /proc/self/mountinfo again whenever poll(2) reports that the mount
+ * table has changed. proc(5) describes the file and that use of poll(2).
  */
 #include "fs/proc/submounts.h"
 

@@ -19,7 +19,7 @@ struct submounts {
 
 	struct mutex lock;
 	uint64_t changes GUARDED_BY(lock); /* Of the mount table. */
-	/* The number of our mounts; 0 if any of them has a submount. */
+	/* How often the file system is mounted; 0 if it has a submount. */
 	_Atomic unsigned childless_n;
 };
 

@@ -53,7 +53,7 @@ void cleanups_fini(struct cleanups *cleanups)
 	mutex_fini(&cleanups->lock);
 }
 
-/* Any other error means that nothing is left to unlock or cancel. */
+/* Only these errors need a retry. After others, nothing is left to undo. */
 static bool needs_retry(int status)
 {
 	return status == -EROFS || status == -ETIMEDOUT || status == -ENOSPC;

@@ -56,7 +56,7 @@ void cleanup_unlock(struct cleanups *cleanups,
 void cleanup_cancel(struct cleanups *cleanups, const struct command *lock,
 		    uint64_t id);
 
-/* Retries the requests that are due. Thread: the tick. */
+/* Retries the requests that are due. Thread: the work queue's tick. */
 void cleanups_tick(struct cleanups *cleanups);
 /* Stops retrying the requests that fail from now on. */
 void cleanups_shutdown(struct cleanups *cleanups);

@@ -1,4 +1,7 @@
-/* Unlocks what an owner holds without its program's knowledge; see trim.h. */
+/*
+ * Unlocks what a lock owner holds without its program's knowledge. trim.h
+ * explains the words "trim", "doubt" and "claim". To "settle" is its step 1.
+ */
 #include "fs/lock/trim.h"
 
 #include <errno.h>
@@ -10,7 +13,8 @@ struct trim_request {
 	struct trims *trims;
 	struct lock_owner *owner; /* Of a trim or a cancel. */
 	struct lock_claim *claim; /* Waits for this cancel. */
-	struct request *refused;  /* Is answered after this trim, or NULL. */
+	/* The request to answer afterwards, or NULL. */
+	struct request *refused;
 	uint64_t doubts; /* For settle(): the newest doubt that it covers. */
 };
 
@@ -129,8 +133,9 @@ static bool is_claimed(const struct lock_owner *owner,
 }
 
 /*
- * Narrows a held lock to its first part that exceeds `told`, and gives it the
- * type that the part should have. Returns false if there is none.
+ * Narrows a held lock to its first part that exceeds `told`, the locks that the
+ * program knows of. Sets the lock's type to what that part should become:
+ * shared or unlocked. Returns false if no part is in excess.
  */
 static bool narrow_to_excess(struct store_lock *lock,
 			     const struct lockset *told)
@@ -184,7 +189,10 @@ static bool find_excess(const struct files *files, struct lock_owner *owner,
 			remains = true;
 		}
 	}
-	/* A failed request can be granted until its cancel is applied. */
+	/*
+	 * Stay in doubt while the owner has a request in the queue: a failed
+	 * request can be granted until its cancel is applied.
+	 */
 	for (size_t i = 0; i < stored->n_waiting; i++) {
 		remains |= owns(owner, &stored->waiting[i].lock);
 	}
@@ -312,7 +320,7 @@ static void settle(struct trims *trims, uint64_t doubts)
 		t->doubts = doubts;
 		t->base.proposal.command = (struct command){
 			.type = COMMAND_LOCK_CANCEL,
-			.ino = STORE_ROOT_INO, /* It never has locks. */
+			.ino = STORE_ROOT_INO, /* The root is never locked. */
 			.target = 1,
 		};
 		request_propose(&t->base, settle_done);

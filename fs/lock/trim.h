@@ -1,21 +1,23 @@
 /*
  * Undoes ("trims") the locks that failed requests have left in the cluster.
  *
- * A request that timed out or was abandoned may still be granted. Each owner
- * therefore lists the ranges that its program was told it holds, and a failure
- * puts the owner in doubt. The tick resolves the doubt:
+ * A lock request that timed out or was abandoned may still be granted. Each
+ * lock owner (fs/file/lock_owner.h) therefore lists the ranges that its program
+ * was told it holds. After such a failure the owner is "in doubt": it may hold
+ * more than that list. The periodic trims_tick() resolves the doubt:
  *
  * 1. It proposes a command without an effect. Once that is applied, no earlier
  *    command of this node can still be applied.
  * 2. It compares the owner's locks in the store with the list, and unlocks or
  *    downgrades the excess, one range at a time.
  *
- * A trim must not undo a later grant. So it spares the ranges that requests in
- * flight have claimed, and a new request waits for a trim in flight.
+ * A trim must not undo a later grant. Each lock request therefore "claims" its
+ * range while it is in flight, and a trim spares claimed ranges. A new request
+ * waits for a trim that is already in flight.
  *
- * A failed wait for a shared range stays queued until its cancel is applied,
- * and its grant would downgrade an exclusive lock that the owner took since. So
- * a new request first cancels such waits itself.
+ * A failed request that waited for a shared lock stays queued until its cancel
+ * is applied. If it were granted, it would downgrade an exclusive lock that the
+ * owner has taken since. So a new request first cancels such waits itself.
  *
  * Thread: any.
  */
@@ -30,15 +32,18 @@ struct trims {
 	struct cleanups *cleanups;
 	const struct shares *shares;
 
-	/* Set until the previous daemon's requests have made their claims. */
+	/*
+	 * Pauses trimming after a reload, until the restored requests have made
+	 * their claims.
+	 */
 	atomic_bool is_paused;
 	atomic_bool is_settling; /* Step 1 is in flight. */
-	/* Step 1 is done for doubts up to this number. */
+	/* Step 1 is done for each lock_owner.doubt up to this number. */
 	_Atomic uint64_t settled;
 	_Atomic uint64_t due_ms;
 };
 
-/* A request for a lock, embedded in it. The fields are private. */
+/* The claim of one lock request, embedded in it. The fields are private. */
 struct lock_claim {
 	struct lock_claim *prev;
 	struct lock_claim *next;
@@ -58,8 +63,8 @@ void trim_unclaim(struct trims *trims, struct lock_owner *owner,
 		  struct lock_claim *claim);
 
 /*
- * Records a LOCK that was submitted and has no known result, if it may still be
- * queued for a shared range.
+ * Call this for a LOCK that was submitted and has no known result. If it may
+ * still be queued for a shared range, the owner's next request cancels it.
  */
 void trim_note_failure(struct trims *trims, struct lock_owner *owner,
 		       const struct command *lock);
@@ -70,5 +75,5 @@ void trim_note_failure(struct trims *trims, struct lock_owner *owner,
  */
 void trim_and_reply(struct trims *trims, struct request *r, int status);
 
-/* Thread: the tick. */
+/* Runs steps 1 and 2 above for the owners in doubt. Thread: the tick. */
 void trims_tick(struct trims *trims);

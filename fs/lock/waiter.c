@@ -5,9 +5,10 @@
  * The thread that removes a waiter from the tables ends it. Callers that may
  * come too late refer to the waiter by its request ID instead of a pointer.
  *
- * An interrupt can race with the grant. Both are commands, so the log decides:
- * the request is answered when its cancel has been applied, with -EINTR if it
- * was still queued, or with success if it had been granted.
+ * An interrupt can race with the grant. Both take effect through commands, so
+ * their order in the Raft log decides. The request is answered when its cancel
+ * has been applied: with -EINTR if it was still queued, or with success if it
+ * had been granted.
  */
 #include "fs/lock/waiter.h"
 
@@ -284,7 +285,7 @@ void waiters_save(struct waiters *waiters, struct ledger *state)
 	mutex_unlock(&waiters->lock);
 }
 
-/* A process that is being killed does not wait for its cancel. */
+/* Ends the waits of dying processes, without awaiting their cancels. */
 static void end_dying(struct waiters *waiters)
 {
 	struct waiter_copy *copies;

@@ -3,15 +3,16 @@
  * request holds no thread.
  *
  * The wait has no timeout, because a lock may be held for any length of time,
- * but it must end if the cluster is lost. While requests wait, the tick
- * therefore sends a read barrier as a probe every WAITERS_PROBE_MS. If the
+ * but it must end if the cluster is lost. While requests wait, waiters_tick()
+ * therefore sends a read barrier as a "probe" every WAITERS_PROBE_MS. If the
  * probe fails, the waits end with -ETIMEDOUT. If it passes, the store is
  * checked for expired sessions, and for grants that arrived inside a snapshot,
  * which are not reported through waiters_granted().
  *
  * A wait outlives a reload and keeps its place in the queue. The next daemon
- * processes the request again, and takes its LOCK over instead of proposing
- * one. The probe finds a grant that has come in between.
+ * processes the request again, and adopts the LOCK command that is already
+ * queued instead of proposing a new one. If the lock was granted during the
+ * reload, the probe finds that grant.
  *
  * Thread: any.
  */
@@ -35,8 +36,11 @@ struct waiter {
 	struct message message;
 	uint64_t id;
 	struct waiter_key command;
-	uint64_t installs; /* store_install_count() at the last check. */
-	bool interrupted;  /* A cancel of its LOCK is in flight. */
+	/*
+	 * store_install_count() when the store was last checked for its grant.
+	 */
+	uint64_t installs;
+	bool interrupted; /* A cancel of its LOCK is in flight. */
 	int status;
 	_Atomic int parties; /* See arrive(). */
 	UT_hash_handle hh_id;
@@ -83,7 +87,7 @@ static inline bool waiter_is_inherited(const struct waiter *waiter)
 	return waiter->message.queued.seq != 0;
 }
 
-/* Adopts that LOCK, in place of a proposal and of waiter_begin(). */
+/* Adopts the inherited LOCK. Replaces the proposal and waiter_begin(). */
 void waiter_inherit(struct waiters *waiters, struct waiter *waiter);
 
 /* Begins the wait if the LOCK was queued. Call it from r->result_cb. */
@@ -115,9 +119,10 @@ void waiters_tick(struct waiters *waiters);
 void waiters_shutdown(struct waiters *waiters);
 
 /*
- * Returns true if only waits and cleanups are in flight. The waits are then
- * suspended: this daemon no longer ends them, and waiters_save() passes them
- * on. No new request may arrive.
+ * Prepares a reload. If only lock waits and background cleanups are in flight,
+ * suspends the waits and returns true. This daemon then no longer ends them,
+ * and waiters_save() passes them on. No new request may arrive during or after
+ * the call.
  */
 bool waiters_suspend(struct waiters *waiters);
 void waiters_save(struct waiters *waiters, struct ledger *state);

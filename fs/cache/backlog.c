@@ -1,6 +1,7 @@
 /*
- * Entries are appended in the order of their numbers, revisions and times, so
- * only the oldest entry, or the oldest unexpired one, is ever examined.
+ * Implements backlog.h. Entries are appended in the order of their numbers,
+ * revisions and times, so only the oldest entry, or the oldest unexpired one,
+ * is ever examined.
  */
 #include "fs/cache/backlog.h"
 

@@ -1,14 +1,14 @@
 /*
- * Lists the invalidations that are still outstanding with -o cache, oldest
- * first, so that a reply can wait for those that precede it.
+ * Lists the invalidations of the kernel's cache that are still outstanding with
+ * -o cache, oldest first, so that a reply can wait for those that precede it.
  *
  * A program that gets a lock or learns of a revision goes on to read the
  * changed files, and must not find their old names or attributes in the
  * kernel's cache. A wait covers only the invalidations before it, so a stream
  * of changes does not prolong it.
  *
- * A request may wait here only if the kernel holds no directory's lock for it,
- * because the helper needs that lock (revalidate.h).
+ * A request may wait here only if the kernel holds no directory's lock for it.
+ * The helper process that invalidates names needs that lock (revalidate.h).
  *
  * Thread: any. The callbacks run under `lock` and must not block.
  */

@@ -38,7 +38,7 @@ static void add_actions(posix_spawn_file_actions_t *actions, int socket_fd)
 	CHECK(posix_spawn_file_actions_addchdir_np(actions, "/") == 0);
 }
 
-/* /proc/self/exe is the running version, even after a package upgrade. */
+/* Runs /proc/self/exe, which stays our version after a package upgrade. */
 static int spawn(struct helper *helper, int socket_fd)
 {
 	char *const argv[] = {(char *)helper->name, NULL};
@@ -145,7 +145,10 @@ int helper_open(struct helper *helper, const char *name,
 	}
 	rv = start_process(helper);
 	if (rv == -ETIMEDOUT) {
-		/* An overloaded machine must not lose its mount in a reload. */
+		/*
+		 * Carry on without the helper. Failing would cost an overloaded
+		 * machine its mount in a reload.
+		 */
 		give_up_process(helper, rv);
 		return 0;
 	}

@@ -10,9 +10,9 @@
  * The helper is the daemon's executable, started under another name. It exits
  * when the daemon closes its socket, and blocks all signals that it can.
  *
- * It is killed when the thread that started it ends. On a mount that outlives
- * the daemon, the next daemon would otherwise take its calls for a program's,
- * and apply them.
+ * The helper is killed when the thread that started it ends. Otherwise, on a
+ * mount that outlives the daemon, the next daemon would mistake the helper's
+ * calls for a program's, and apply them.
  *
  * Thread: one at a time, unless a prototype says otherwise.
  */
@@ -41,8 +41,8 @@ struct helper {
 
 /*
  * Starts the process with `name` as argv[0], and waits until it runs. main()
- * must recognise that name and call helper_serve(). A process that is only slow
- * is no error: the first call replaces it.
+ * must recognise that name and call helper_serve(). If the process is merely
+ * too slow to start, this succeeds, and the first helper_call() replaces it.
  * Errors: -EPIPE; those of posix_spawn(3). Owns: helper_close(), after success.
  */
 int helper_open(struct helper *helper, const char *name,

@@ -2,9 +2,10 @@
  * Tracks the names and attributes that the kernel may cache, and invalidates
  * them from two threads.
  *
- * A changed record is queued, but not before the changes that this mount has in
- * flight for it have ended. A record is freed when nothing was cached, when its
- * entry is invalidated, or when the kernel's copy must have expired.
+ * A "record" stands for one name, or for one inode's attributes. A changed
+ * record is queued, but not before the changes that this mount has in flight
+ * for it have ended. A record is freed when nothing was cached, when its entry
+ * is invalidated, or when the kernel's copy must have expired.
  *
  * The lock is never held during a call to the kernel, the helper or the store.
  * It is held for long only when all records are visited.
@@ -31,7 +32,7 @@
 
 enum {
 	REVALIDATE_MINOR = 33, /* The protocol of Linux 5.11. */
-	FAILURES_LOGGED = 7,   /* After about 0.6 s. */
+	FAILURES_LOGGED = 7,   /* Log this failure, after about 0.6 s. */
 	FAILURES_MAX = 8,      /* The delay stops doubling at about 2.5 s. */
 	EXPIRE_SCAN_MAX = 4,
 };
@@ -193,7 +194,7 @@ static void mark_changed(struct invalidator *inv, struct cache_record *record)
 	enqueue_if_changed(inv, record);
 }
 
-/* Takes the record's pending change, so a later one is invalidated anew. */
+/* Takes the pending change off the record, so that a later one is queued. */
 static struct backlog_entry *take_change(struct cache_record *record)
 {
 	struct backlog_entry *change = record->changed;
@@ -243,7 +244,7 @@ void invalidate_restore(struct invalidator *inv, const struct saved *saved)
 	record->until_ms = saved->cached.until_ms;
 	record->target = saved->cached.target;
 	record->ambiguous = saved->cached.is_ambiguous != 0;
-	/* Revision 0: it may have changed at any time. */
+	/* Use revision 0, because it may have changed at any time. */
 	record->changed = backlog_add(&inv->backlog, 0);
 	enqueue_if_changed(inv, record);
 	mutex_unlock(&inv->lock);
@@ -285,8 +286,8 @@ static void begin_reply(struct invalidator *inv, struct cache_ref *ref,
 	}
 	ref->record->replies++;
 	/*
-	 * Do not renew a name that the helper cannot reach. It must expire,
-	 * because locks wait for its invalidation.
+	 * Do not extend the caching of a name at which the helper has failed.
+	 * The name must expire, because file locks wait for its invalidation.
 	 */
 	ref->may_cache = ref->may_cache && ref->record->failures == 0;
 	if (ref->may_cache) {
@@ -294,7 +295,10 @@ static void begin_reply(struct invalidator *inv, struct cache_ref *ref,
 	}
 }
 
-/* `target` is the inode in the reply, or 0. Returns the reply's timeout. */
+/*
+ * Ends a reply that names the inode `target`, or none if that is 0. Returns the
+ * seconds for which the kernel may cache the reply.
+ */
 static double end_reply(struct invalidator *inv, struct cache_ref *ref,
 			uint64_t target) REQUIRES(inv->lock)
 {
@@ -360,7 +364,10 @@ void invalidate_lookup_begin(struct invalidator *inv, struct cache_ref *ref,
 			     uint64_t parent, const char *name, pid_t tid,
 			     uid_t uid)
 {
-	/* Another user may be in a directory that the helper cannot search. */
+	/*
+	 * Cache a name only if the helper can reach it. Another user may be in
+	 * a directory that the helper may not search.
+	 */
 	bool is_reachable = inv->uid == 0 || inv->uid == uid;
 
 	*ref = (struct cache_ref){.record = NULL};
@@ -379,10 +386,11 @@ void invalidate_lookup_begin(struct invalidator *inv, struct cache_ref *ref,
 }
 
 /*
- * Forgets the earlier replies, because the kernel drops whatever differs from
- * the helper's reply. Returns the inode that the helper found if a late reply
- * may still renew the name, and otherwise 0. For a directory, that may be a
- * late reply for its old name.
+ * Called after the helper's LOOKUP. Forgets what earlier replies named, because
+ * the kernel drops whatever differs from the helper's reply. Returns the inode
+ * that the helper found if a late reply to a program may still renew the name,
+ * and otherwise 0. For a directory, even a late reply for its old name can do
+ * that.
  */
 static uint64_t supersede_replies(struct cache_record *record,
 				  const struct inode *found)
@@ -430,7 +438,10 @@ void invalidate_change_begin(struct invalidator *inv, struct cache_ref *ref,
 	mutex_lock(&inv->lock);
 	record = record_find(inv, parent, name, name_len);
 	if (record == NULL && is_rename) {
-		/* Even in a full table; see invalidate_rename_end(). */
+		/*
+		 * Add it even to a full table, because invalidate_rename_end()
+		 * needs a record.
+		 */
 		record = record_new(inv, parent, name, name_len);
 	}
 	if (record != NULL) {
@@ -477,8 +488,9 @@ void invalidate_removal_end(struct invalidator *inv, struct cache_ref *ref,
 }
 
 /*
- * Returns true if the kernel cannot have cached another inode for the name. If
- * another node has just changed the name, a rename moves the stale target.
+ * Returns true if the kernel cannot have cached an inode other than `target`
+ * for the name. If it has, because another node has just changed the name, a
+ * rename moves that stale inode to the new name.
  */
 static bool resolves_only_to(const struct cache_record *record, uint64_t target)
 {
@@ -503,7 +515,10 @@ void invalidate_rename_end(struct invalidator *inv, struct cache_ref *old_name,
 
 	mutex_lock(&inv->lock);
 	is_certain = moved && resolves_only_to(old_name->record, target);
-	/* The kernel moves a cached name together with its timeout. */
+	/*
+	 * A rename moves a cached name together with its timeout, so renew both
+	 * records if either name may still be cached.
+	 */
 	if (is_unexpired(old_name->record, now_ms) ||
 	    is_unexpired(new_name->record, now_ms)) {
 		touch(inv, old_name->record, now_ms);
@@ -649,7 +664,7 @@ static bool is_stale(struct invalidator *inv, const struct cache_record *record)
 	return rv != 0 || inode.ino != target;
 }
 
-/* `error` is 0 if the helper's path led to another directory. */
+/* Schedules a retry. `error` is 0 if the path led to another directory. */
 static void retry_later(struct invalidator *inv, struct cache_record *record,
 			int error) REQUIRES(inv->lock)
 {
@@ -683,14 +698,18 @@ static bool run_helper(struct invalidator *inv, struct cache_record *record)
 	if (inv->delay_cb != NULL) {
 		inv->delay_cb(inv->ctx, cached);
 	}
-	/* Without a helper, only the last daemon can have cached the name. */
+	/*
+	 * Leave the name to expire if it is too deep, or if there is no helper.
+	 * Without a helper, only the previous daemon can have cached it.
+	 */
 	if (inv->revalidator == NULL ||
 	    is_deeper(inv, record->ino, INVALIDATE_HELPER_DEPTH_MAX)) {
 		mutex_lock(&inv->lock);
 		return true;
 	}
 	if (is_deeper(inv, cached, INVALIDATE_HELPER_DEPTH_MAX)) {
-		cached = 0; /* The kernel drops it instead of moving it. */
+		/* Let the kernel drop the directory instead of moving it. */
+		cached = 0;
 	}
 	rv = revalidate_name(inv->revalidator, record->ino, record->name,
 			     cached);
@@ -727,7 +746,7 @@ static void invalidate_name(struct invalidator *inv,
 	if (!is_stale(inv, record) || run_helper(inv, record)) {
 		backlog_remove(&inv->backlog, change);
 	} else {
-		/* The retry covers a later change too. */
+		/* Keep the older change, whose retry covers a newer one too. */
 		backlog_remove(&inv->backlog, record->changed);
 		record->changed = change;
 	}

@@ -13,21 +13,22 @@
  * The attributes in a LOOKUP reply are therefore never cached.
  *
  * A helper process invalidates names one by one (revalidate.h), under the
- * directory's lock. A LOOKUP of an uncached name holds that lock until its
- * reply is consumed, so that reply cannot arrive after the invalidation. A
- * LOOKUP of an expired name holds no lock, but its late reply only renews a
- * name that the kernel has not dropped. So a record is kept if the helper found
- * an inode that such a reply may name.
+ * directory's lock. It can race with the reply to a program's LOOKUP:
+ * - A LOOKUP of an uncached name holds that lock until its reply is consumed,
+ *   so the reply cannot arrive after the invalidation.
+ * - A LOOKUP of an expired name holds no lock, but its late reply only renews a
+ *   name that the kernel has not dropped. So the record is kept if the helper
+ *   found an inode that such a reply may name.
  *
- * Names and attributes have a thread each, because the helper may wait for a
- * program, and the notification for attributes never does.
+ * Names and attributes are invalidated by separate threads, because the helper
+ * may have to wait for a program, whereas invalidating attributes never waits.
  *
  * Changes through this mount are invalidated too, because the kernel does not
  * see one whose outcome was unknown. The exceptions are successful removals and
  * renames, which the kernel applies to its own cache.
  *
- * A change is in the backlog from its report until the kernel has dropped the
- * stale copy.
+ * A change is listed in backlog.h from when the store reports it until the
+ * kernel has dropped the stale copy.
  *
  * Thread: any.
  */
@@ -47,9 +48,10 @@ enum {
 	/* A record with a typical name takes about 200 bytes. */
 	INVALIDATE_RECORDS_MAX = 64 * 1024,
 	/*
-	 * The helper's work for a name grows with its depth, and locks wait for
-	 * that work. Names are therefore cached only down to the first depth.
-	 * If a rename moves them below the second, they are left to expire.
+	 * The helper's work for a name grows with the name's depth, and file
+	 * locks wait for that work. So names are cached only down to the first
+	 * of these two depths. If a rename moves them below the second, they
+	 * are left to expire.
 	 */
 	INVALIDATE_CACHED_DEPTH_MAX = 32,
 	INVALIDATE_HELPER_DEPTH_MAX = 64,
@@ -74,7 +76,8 @@ struct invalidator {
 	/* Optional, constant. May delay the helper's lookups of an inode. */
 	void (*delay_cb)(void *ctx, uint64_t ino);
 	void *ctx;
-	struct ledger *ledger;  /* Constant. NULL without a keeper. */
+	/* Constant. See fs/saved/ledger.h; NULL without a keeper. */
+	struct ledger *ledger;
 	struct backlog backlog; /* Its lock is taken after `lock`. */
 
 	/* Constant between invalidate_start() and invalidate_fini(). */
@@ -110,7 +113,7 @@ struct cache_ref {
 	struct cache_record *record; /* NULL if it is not tracked. */
 	/* For replies only. */
 	bool may_cache;
-	bool revalidates; /* It is the LOOKUP that the helper was sent for. */
+	bool revalidates; /* It is the helper's LOOKUP of `current`. */
 	/* For changes only. */
 	uint64_t target; /* The inode that was cached for the name, or 0. */
 	bool ambiguous;  /* The kernel may have cached another inode. */
@@ -120,8 +123,8 @@ void invalidate_init(struct invalidator *inv, unsigned cache_s);
 void invalidate_fini(struct invalidator *inv);
 
 /*
- * Adopts a record of the ledger and marks it as changed. Call it before
- * invalidate_start().
+ * Restores a record that the previous daemon saved (fs/saved/ledger.h), and
+ * marks it as changed. Call it before invalidate_start().
  */
 void invalidate_restore(struct invalidator *inv, const struct saved *saved);
 
@@ -140,16 +143,17 @@ void invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor,
 			     const struct logger *logger);
 
 /*
- * Sets whether this node can rely on receiving every change. Losing contact
- * invalidates all attributes, and disables caching until contact returns. Names
- * stay, because the kernel checks attributes before it uses a name.
+ * Sets whether this node has "contact", that is, can rely on receiving every
+ * change. Losing contact invalidates all attributes, and disables caching until
+ * contact returns. Cached names stay, because the kernel checks attributes
+ * before it uses a name.
  */
 void invalidate_set_contact(struct invalidator *inv, bool has_contact);
 
 /*
  * Returns true if a request from `tid` is the helper's. Such a request must be
- * answered from the local state at once, because it may hold a directory's
- * lock.
+ * answered from the local state at once, because the helper may hold a
+ * directory's lock.
  */
 bool invalidate_is_helper(const struct invalidator *inv, pid_t tid);
 
@@ -161,8 +165,9 @@ void invalidate_changed(struct invalidator *inv,
 void invalidate_directory(struct invalidator *inv, uint64_t ino);
 
 /*
- * Bracket the read of the attributes of `ino`. The second call returns the
- * seconds for which the kernel may cache the reply, and accepts a zeroed `ref`.
+ * Call these before and after reading the attributes of `ino`. The second
+ * returns the seconds for which the kernel may cache the reply, and accepts a
+ * zeroed `ref`.
  */
 void invalidate_getattr_begin(struct invalidator *inv, struct cache_ref *ref,
 			      uint64_t ino);
@@ -176,7 +181,7 @@ void invalidate_lookup_begin(struct invalidator *inv, struct cache_ref *ref,
 double invalidate_lookup_end(struct invalidator *inv, struct cache_ref *ref,
 			     const struct inode *found);
 
-/* Begins a removal through this mount, or a rename for one of its names. */
+/* Call it before removing a name, and for each of a rename's two names. */
 void invalidate_change_begin(struct invalidator *inv, struct cache_ref *ref,
 			     uint64_t parent, const char *name, bool is_rename);
 

@@ -16,8 +16,9 @@ enum { PAGE_BYTES_MIN = 4096 };
 
 /* The pages that the kernel may have. */
 struct extent {
-	uint64_t end;     /* All lie below this offset; 0: there are none. */
-	uint64_t written; /* inode.written of the oldest; 0: unconfirmed. */
+	uint64_t end; /* All lie below this offset; 0: there are none. */
+	/* inode.written of the oldest page. 0 forces their invalidation. */
+	uint64_t written;
 };
 
 /* An open file. Everything but `ino` is guarded by page_cache.lock. */
@@ -106,7 +107,10 @@ static bool is_read_only(const struct cached_file *file)
 	return file->handles > 0 && file->writers == 0;
 }
 
-/* Pages under .stale need no confirmation, so contact is irrelevant there. */
+/*
+ * Returns true if the node may be missing changes to the file. Files under
+ * .stale may be out of date anyway, so they never count.
+ */
 static bool lacks_contact(const struct page_cache *cache,
 			  const struct cached_file *file) REQUIRES(cache->lock)
 {
@@ -114,8 +118,8 @@ static bool lacks_contact(const struct page_cache *cache,
 }
 
 /*
- * Returns when the thread may serve the file, or UINT64_MAX if it must wait for
- * the page READs in flight.
+ * Returns the time at which the thread may refresh the file, or UINT64_MAX if
+ * it must wait for the page READs in flight.
  */
 static uint64_t due_ms(const struct cached_file *file)
 {
@@ -129,15 +133,19 @@ static uint64_t due_ms(const struct cached_file *file)
 	if (file->waiters != NULL) {
 		return 0;
 	}
-	/* Without pages only the size matters, and a GETATTR updates that. */
+	/*
+	 * A file without cached pages has no deadline: only its size matters,
+	 * and a GETATTR updates that.
+	 */
 	return quiet_ms < latest_ms || file->cached.end == 0 ? quiet_ms
 							     : latest_ms;
 }
 
 /*
  * Queues the file if the thread has work for it, and frees it if it is unused.
- * Call it after each change. Views and waiters are added only while the thread
- * runs, and it releases those of queued files before it ends.
+ * Call it after each change of the file's record. Views and waiters cannot
+ * leak: they are added only while the thread runs, and the thread releases
+ * those of queued files before it ends.
  */
 static void update(struct page_cache *cache, struct cached_file *file)
 	REQUIRES(cache->lock)
@@ -294,7 +302,10 @@ void page_cache_getattr_begin(struct page_cache *cache, uint64_t ino)
 	mutex_lock(&cache->lock);
 	file = find_with_reader(cache, ino);
 	if (file != NULL) {
-		/* Delay invalidation until the reply, or the limit. */
+		/*
+		 * Delay invalidation until the reply, but for at most
+		 * PAGE_CACHE_DELAY_MAX_MS.
+		 */
 		file->used_ms = clock_ms() + PAGE_CACHE_DELAY_MAX_MS -
 				PAGE_CACHE_QUIET_MS;
 	}
@@ -311,7 +322,11 @@ void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
 	mutex_lock(&cache->lock);
 	file = find_with_reader(cache, ino);
 	if (file != NULL) {
-		view = drop_view(file); /* Later READs must not be older. */
+		/*
+		 * Later page READs must not return an older version than this
+		 * reply.
+		 */
+		view = drop_view(file);
 		stat_view = file->stat_view;
 		file->stat_view = read_view_new(cache->files);
 		file->stat_was_asked = true;
@@ -569,8 +584,8 @@ struct read_view *page_cache_read_begin(struct page_cache *cache,
 
 /*
  * Raises the kernel's cached size by storing the file's last byte in the page
- * cache. Invalidation leaves that size alone, and a page READ can only lower
- * it.
+ * cache. An invalidation would not do, because it leaves that size alone, and a
+ * page READ can only lower it.
  */
 static void store_last_byte(struct page_cache *cache, uint64_t ino,
 			    const struct read_view *view,
@@ -633,7 +648,10 @@ static void refresh(struct page_cache *cache, struct cached_file *file)
 		file->size = inode.size;
 	}
 	if (file->changed) {
-		/* The stored byte may have landed in a newer page. */
+		/*
+		 * The byte of store_last_byte() may have landed in a page of a
+		 * newer version, so force the next invalidation.
+		 */
 		file->cached.written = 0;
 	}
 	file->used_ms = clock_ms();

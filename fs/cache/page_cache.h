@@ -15,10 +15,11 @@
  * read view, and invalidation waits until the file has had no page READ or
  * GETATTR for PAGE_CACHE_QUIET_MS, but no longer than PAGE_CACHE_DELAY_MAX_MS.
  *
- * Invalidation must not wait for this process. It sleeps uninterruptibly on
- * every page that is being read or written back. If the daemon is killed then,
- * the sleeping thread keeps /dev/fuse open, and nothing ever completes that
- * request. Three rules limit this to the time that one local read takes:
+ * Invalidation must not wait for a reply from this daemon. It sleeps
+ * uninterruptibly on every page that is being read or written back. If the
+ * daemon is killed then, the sleeping thread keeps /dev/fuse open, and nothing
+ * ever completes the page's request. Three rules limit that risk to the time
+ * that one local read takes:
  *
  *   - a file that is open for writing may have dirty pages, and is left alone
  *     until its last writable handle is released;
@@ -74,15 +75,17 @@ int page_cache_start(struct page_cache *cache, struct fuse_session *session);
 /* Stops the thread, if it runs. READs must still be answered meanwhile. */
 void page_cache_stop(struct page_cache *cache);
 /*
- * Stops the thread and returns true, unless the thread may be waiting for a
- * READ or may_stop(ctx) returns false. That callback runs under cache->lock.
+ * Stops the thread and returns true. Does nothing and returns false if the
+ * thread may be waiting for a READ, or if may_stop(ctx) returns false. That
+ * callback runs under cache->lock.
  */
 bool page_cache_try_stop(struct page_cache *cache, bool (*may_stop)(void *ctx),
 			 void *ctx);
 
 /*
- * Adopts a record of the ledger, and has its pages invalidated. Unless the
- * daemon `was_reloaded`, the file's handles can no longer write.
+ * Restores a record that the previous daemon saved (fs/saved/ledger.h), and has
+ * the file's pages invalidated. If `was_reloaded` is false, that daemon
+ * crashed, and the file's handles can no longer write.
  */
 void page_cache_restore(struct page_cache *cache, const struct saved *record,
 			bool was_reloaded);
@@ -95,25 +98,28 @@ void page_cache_open(struct page_cache *cache, uint64_t ino, int flags);
 void page_cache_release(struct page_cache *cache, uint64_t ino, int flags);
 
 /*
- * Bracket a GETATTR whose reply has `size`. They delay notifications, because
- * one in between would make the kernel discard that reply.
+ * Call these before and after a GETATTR whose reply has `size`. They delay
+ * invalidations, because one in between would make the kernel discard that
+ * reply.
  */
 void page_cache_getattr_begin(struct page_cache *cache, uint64_t ino);
 void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
 			    uint64_t size);
 
 /*
- * Call it before the reply to a GETATTR. The reply then reaches the program,
- * but leaves the kernel's cached attributes alone. Does not block.
+ * Call it before the reply to a GETATTR, to keep the kernel's cached size. The
+ * reply then still reaches the program, but the kernel does not cache its
+ * attributes. Does not block.
  */
 void page_cache_keep_size(struct page_cache *cache, uint64_t ino);
 
 /*
- * The kernel cuts a read off at its cached `size`. If it has just received that
- * size, and a longer value has replaced the file in `newest`, returns a view of
- * the whole earlier value and fills *out. Otherwise returns NULL.
- * With `only_asked`, the size must be from a GETATTR, not from an invalidation.
- * Owns: read_view_put().
+ * Keeps a reader from getting only the start of a value, since the kernel cuts
+ * a read off at its cached `size`. If the kernel has just received that size,
+ * and a longer value has replaced the file in `newest`, this returns a view of
+ * the whole earlier value and fills *out. Otherwise it returns NULL. With
+ * `only_asked`, the size must have come from a GETATTR, not from an
+ * invalidation. Owns: read_view_put().
  */
 struct read_view *page_cache_view_at_size(struct page_cache *cache,
 					  uint64_t ino,

@@ -1,6 +1,7 @@
 /*
- * Both sides of a revalidation. A request is "DEVICE LENGTH PATH": our mount's
- * device number, the length of its mount point, and the name's absolute path.
+ * Both sides of revalidate.h: the daemon's and the helper's. A request to the
+ * helper is "DEVICE LENGTH PATH": our mount's device number, the length of its
+ * mount point, and the name's absolute path.
  *
  *   daemon  revalidate_name()  finds the path and sends it
  *   helper  look_up()          walks to the directory and calls link(2)
@@ -85,8 +86,10 @@ int revalidate_name(struct revalidator *reval, uint64_t parent,
 	int rv;
 
 	/*
-	 * The kernel cannot move the directory during another rename. After any
-	 * other failure, the directory is merely dropped.
+	 * If the name was a directory's, look up the directory's new name
+	 * first, so that the kernel moves it. ESTALE means that another rename
+	 * prevents that for now. After any other failure, go on: the kernel
+	 * then merely drops the directory.
 	 */
 	if (cached != 0 &&
 	    store_getattr(reval->paths.store, NULL, cached, &inode) == 0 &&
@@ -149,7 +152,10 @@ static int open_directory(char *path, const char *mountpoint_end, dev_t device)
 	return fd;
 }
 
-/* Keeps nothing open afterwards, so that the mount is not busy. */
+/*
+ * Makes the kernel look up the request's path. Keeps nothing open afterwards,
+ * so that the mount is not busy.
+ */
 static int look_up(char *request)
 {
 	char *path;

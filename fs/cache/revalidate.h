@@ -7,11 +7,12 @@
  * link(2) of "/". That changes nothing anywhere, because the kernel refuses to
  * link a directory before it asks any file system to.
  *
- * FUSE_NOTIFY_INVAL_ENTRY must not be used instead, by any process. It waits
- * uninterruptibly for the directory's lock, which a program may hold while it
- * waits for our reply, and it keeps /dev/fuse open meanwhile. If all our
- * processes were killed then, nothing would end the connection. It also drops a
- * name that is still right, and unmounts whatever is mounted there.
+ * FUSE_NOTIFY_INVAL_ENTRY must not be used instead, by any process. That
+ * notification waits uninterruptibly for the directory's lock, and keeps
+ * /dev/fuse open meanwhile. A program may hold the lock while it waits for our
+ * reply. If all our processes were killed then, nothing would end the
+ * connection. The notification also drops a name that is still right, and
+ * unmounts whatever is mounted there.
  *
  * The helper reaches the directory by its path. That fails if another file
  * system covers the path, if our mount was moved or detached, or without search

@@ -1,6 +1,7 @@
 /*
- * Decodes the helper's requests and encodes their replies. Each handler returns
- * the size of its reply, or a negative errno.
+ * Decodes the inotify helper's requests and encodes their replies. Each handler
+ * returns the size of its reply, or a negative errno. answer.h explains
+ * placeholders, and calls.h the scratch directory.
  */
 #include "fs/inotify/answer.h"
 
@@ -16,12 +17,18 @@
 #include "fs/control/control.h"
 #include "fs/file/deferred.h"
 
-/* No other handler uses these numbers. The placeholders get higher ones. */
+/*
+ * The scratch directory's inode number. Placeholders get the numbers above it,
+ * which no other handler uses.
+ */
 #define SCRATCH_INO (CONTROL_INO_MIN + ((uint64_t)1 << 60))
 
 enum {
 	HELPER_FH = HANDLE_ID_FIRST - 1,
-	/* The only error of a LOOKUP that leaves the cached name alone. */
+	/*
+	 * Refuses a LOOKUP. Any other error, except EINTR, would make the
+	 * kernel drop the cached name.
+	 */
 	LOOKUP_REFUSED = -ENOMEM,
 };
 
@@ -140,7 +147,10 @@ static void split_time(int64_t time_ns, uint64_t *s, uint32_t *ns)
 static void fill_attr(struct answers *answers, const struct fuse_in_header *in,
 		      struct inode inode, struct fuse_attr *out)
 {
-	/* The result is unused: the reply is not cached. */
+	/*
+	 * deferred_overlay() returns whether the attributes may be cached.
+	 * Ignore that, because this reply is never cached.
+	 */
 	(void)deferred_overlay(answers->files, inode.ino, (pid_t)in->pid,
 			       &inode);
 	*out = (struct fuse_attr){
@@ -191,9 +201,9 @@ static bool is_to_remove(const struct call *call,
 }
 
 /*
- * The scratch directory has only the call's target, and the placeholder for a
- * rename. It never shows an existing directory, because the kernel would move
- * that directory into it.
+ * Looks a name up in the scratch directory, which holds only the call's target,
+ * and the placeholder for a rename. A directory that still exists is never
+ * returned, because the kernel would move it into the scratch directory.
  */
 static int look_up_scratch(struct answers *answers, const char *name,
 			   struct inode *out) REQUIRES(answers->lock)
@@ -212,8 +222,9 @@ static int look_up_scratch(struct answers *answers, const char *name,
 }
 
 /*
- * Answers the LOOKUP before a create with ENOENT, if the name may be hidden.
- * The kernel asks again if the first reply made it drop the name.
+ * Answers the LOOKUP that precedes a create. The answer is ENOENT if known.h
+ * allows the name to be hidden. The kernel sends a second LOOKUP if the first
+ * reply made it drop the name.
  */
 static int look_up_to_create(struct answers *answers, struct inode *out)
 	REQUIRES(answers->lock)
@@ -265,9 +276,10 @@ static int look_up(struct answers *answers, const struct fuse_in_header *in,
 }
 
 /*
- * Answers a create with a placeholder. A directory that the kernel already
- * knows is returned itself, so that the kernel moves it from its old name, with
- * its mounts and working directories.
+ * Answers the helper's MKNOD or MKDIR, normally with a placeholder. If the
+ * kernel already knows the directory, the real inode is returned instead, so
+ * that the kernel moves it from its old name, with its mounts and working
+ * directories.
  */
 static int create(struct answers *answers, const struct fuse_in_header *in,
 		  const char *name, union answer *out) REQUIRES(answers->lock)
@@ -302,9 +314,10 @@ static int rename_placeholder(struct answers *answers,
 }
 
 /*
- * Succeeds only if the LOOKUP returned a placeholder, because the kernel
- * unlinks or moves whichever inode it has cached. With -o cache it may have
- * sent no LOOKUP; ENOENT then drops the name for the next attempt.
+ * Answers the helper's removal of a name. Outside the scratch directory, it
+ * succeeds only if the LOOKUP returned a placeholder, because the kernel
+ * unlinks or moves whichever inode it has cached. With -o cache the kernel may
+ * have sent no LOOKUP; ENOENT then makes it drop the name for the next attempt.
  */
 static int remove_name(struct answers *answers, const struct fuse_in_header *in,
 		       const char *name) REQUIRES(answers->lock)
@@ -355,7 +368,10 @@ static const char *name_of(const struct fuse_in_header *in, size_t len,
 		       : "";
 }
 
-/* ENOSYS must not be returned: it disables an operation for all programs. */
+/*
+ * Answers one request. It must never return ENOSYS, which would disable the
+ * operation for all programs.
+ */
 static int dispatch(struct answers *answers, const struct fuse_in_header *in,
 		    size_t len, union answer *out) REQUIRES(answers->lock)
 {

@@ -1,7 +1,8 @@
 /*
- * Answers the FUSE requests of the helper process. They never reach libfuse or
+ * Answers the FUSE requests of the inotify helper, the process that repeats
+ * remote changes on the mount (inotify.h). Its requests never reach libfuse or
  * the ordinary handlers, so none can become a command or wait for the cluster.
- * A request that the current call does not need is refused.
+ * A request that its current call (calls.h) does not need is refused.
  *
  * Replies describe the local store, with four exceptions:
  *
@@ -42,7 +43,7 @@ struct answers {
 	int refusal GUARDED_BY(lock); /* The error of known_hide(), or 0. */
 };
 
-/* Bracket a call. The second returns the error of known_hide(), or 0. */
+/* Call these around each call of the helper. The second returns `refusal`. */
 void answers_begin(struct answers *answers, const struct call *call);
 int answers_end(struct answers *answers);
 

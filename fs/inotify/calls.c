@@ -1,6 +1,7 @@
 /*
- * Both sides of a call. A request is the numbers of enum field, then the mount
- * point, the path and the name.
+ * Sends a call to the inotify helper, and makes it there; see calls.h. A
+ * request consists of the numbers of enum field, then the mount point, the path
+ * and the name.
  */
 #include "fs/inotify/calls.h"
 
@@ -74,7 +75,7 @@ static int open_beneath(int dir_fd, const char *path)
 	return checked(syscall(SYS_openat2, dir_fd, path, &how, sizeof(how)));
 }
 
-/* Sends no request to a FUSE daemon. Returns zeros after an error. */
+/* Stats `fd` without a FUSE request. Returns zeros after an error. */
 static struct statx identify(int fd)
 {
 	struct statx st;
@@ -109,9 +110,10 @@ static int remove_name(int dir_fd, const char *name, uint32_t type)
 }
 
 /*
- * Opens the target in the scratch directory, and removes that name at once, so
- * that no program sees it in a path. The daemon answers ENOENT, which only
- * drops the name, unless this removal is the CALL_DELETE_SELF.
+ * Opens the target by its number in the scratch directory, and removes that
+ * name at once, so that no program sees it in a path. The daemon answers the
+ * removal with ENOENT, which only makes the kernel drop the name. For
+ * CALL_DELETE_SELF it answers with success instead.
  */
 static int open_by_number(int scratch_fd, const struct call *call)
 {
@@ -169,7 +171,7 @@ static int act(int fd, int scratch_fd, const struct call *call)
 	}
 }
 
-/* Keeps nothing open afterwards, so that the mount is not busy. */
+/* Makes one call. Keeps nothing open afterwards, so the mount is not busy. */
 static int run(const char *mountpoint, dev_t device, const struct call *call)
 {
 	int root_fd = open(mountpoint, O_PATH | O_DIRECTORY | O_NOFOLLOW);

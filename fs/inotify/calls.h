@@ -2,12 +2,13 @@
  * The system calls with which the helper process makes the kernel raise inotify
  * events. None of them reaches the store: answer.h supplies their replies.
  *
- * Only calls whose replies carry no attributes of a live file are used. The
- * kernel would take the size in a reply to SETATTR unchecked, and truncate its
- * pages to it.
+ * The helper uses only calls whose replies carry no attributes of a live file.
+ * SETATTR is ruled out, for example: the kernel would take the size in its
+ * reply unchecked, and truncate its pages to it.
  *
- * The scratch directory lets the helper reach an inode by its number. It is in
- * the root, under a name that is too long for any other program.
+ * The "scratch directory" is a made-up directory in which the helper reaches an
+ * inode by its number. It is in the root, under a name that is too long for any
+ * other program.
  */
 #pragma once
 
@@ -53,13 +54,13 @@ struct call {
 	uint64_t revision;
 };
 
-/* Returns true if the call needs the kernel to take its name for absent. */
+/* Returns true if the call works only if the kernel thinks the name is free. */
 static inline bool calls_adds_name(enum call_action action)
 {
 	return action == CALL_CREATE || action == CALL_MOVE;
 }
 
-/* Returns true if the call needs the kernel to take its name for present. */
+/* Returns true if the call works only if the kernel thinks the name exists. */
 static inline bool calls_removes_name(enum call_action action)
 {
 	return action == CALL_DELETE || action == CALL_MOVE_AWAY;

@@ -1,7 +1,9 @@
 /*
- * The thread that reads events and replays them. It holds one batch; the rest
- * waits in the node's ring. If the ring overtakes it, or a snapshot replaces
- * the events, it compares revisions to find out what has changed.
+ * The thread that reads the node's events and "replays" them, that is, has the
+ * helper repeat them (inotify.h). It holds one batch of events; the rest wait
+ * in the node's ring buffer. If the ring overwrites unread events, or a
+ * snapshot replaces them, the thread compares revisions to find out what has
+ * changed.
  */
 #include "fs/inotify/inotify.h"
 
@@ -50,7 +52,8 @@ struct inotify {
 	uint64_t revision; /* Of the last item read. */
 	/* Local events up to here are replayed; see is_unreported(). */
 	uint64_t unreported_until;
-	uint64_t settled_id; /* The requests.unknown_id that this covers. */
+	/* The requests.unknown_id for which unreported_until was set. */
+	uint64_t settled_id;
 	struct change batch[BATCH_MAX];
 	unsigned batch_n;
 
@@ -109,8 +112,8 @@ static void add_change(struct inotify *inotify, const struct event *event,
 
 /*
  * With -o cache, waits until the changes up to `revision` are invalidated. The
- * cache's helper may itself be waiting in inotify_await_move(), so this ends
- * that wait first.
+ * thread that invalidates names may itself be waiting in inotify_await_move(),
+ * so this first releases it by advancing moves_replayed.
  */
 static void await_invalidation(struct inotify *inotify, uint64_t revision)
 {
@@ -224,9 +227,9 @@ static void rescan(struct inotify *inotify)
 /* ---- The thread ------------------------------------------------------- */
 
 /*
- * Returns true if a local event may belong to a call that has failed with an
- * unknown outcome, so that the kernel raised nothing. Proposals keep their
- * order, so the doubt ends once a later proposal has been applied.
+ * Returns true if a local event may need replaying too. If its call failed with
+ * an unknown outcome, the kernel has raised no inotify event for it. Proposals
+ * keep their order, so that doubt ends once a later proposal has been applied.
  */
 static bool is_unreported(struct inotify *inotify, const struct event *event)
 {
@@ -269,7 +272,10 @@ static void wait_for_events(struct inotify *inotify, uint64_t not_before_ms)
 	mutex_unlock(&inotify->lock);
 }
 
-/* The library can change a key that a control file hides from the mount. */
+/*
+ * Returns true if a control file hides the event's key from the mount. The
+ * library can change such a key.
+ */
 static bool is_hidden(const struct event *event)
 {
 	return reserved_in_root(event->path, strcspn(event->path, "/"));
@@ -297,8 +303,8 @@ static void take_item(struct inotify *inotify, const struct watch_item *item)
 }
 
 /*
- * Keeps the two events of a rename together. Returns false if the watcher has
- * run out of items.
+ * Fills the batch, and never splits the two events of a rename. Returns false
+ * if the watcher has run out of items.
  */
 static bool read_batch(struct inotify *inotify)
 {
@@ -321,7 +327,10 @@ static bool read_batch(struct inotify *inotify)
 	return true;
 }
 
-/* A node that joins knows the cluster's version only once it serves. */
+/*
+ * Warns if the cluster version is too low for events. It first waits until the
+ * node serves, because a joining node does not know the version before.
+ */
 static void warn_if_too_old(struct inotify *inotify)
 {
 	struct requests *requests = inotify->requests;
@@ -436,7 +445,7 @@ int inotify_start(struct inotify **out, const struct inotify_config *config)
 	if (rv != 0) {
 		return rv;
 	}
-	/* No LOOKUP names the root, but it can be watched. */
+	/* Add the root, which no LOOKUP names but which can be watched. */
 	refs_add(config->files, &(struct inode){.ino = STORE_ROOT_INO}, NULL);
 	find_start(inotify, config->files);
 	atomic_store(&replay->known.replayed, inotify->revision);
@@ -530,7 +539,10 @@ void inotify_detect_watch(struct inotify *inotify, const struct request *r)
 {
 	enum caller_watch watch;
 
-	/* A GETATTR that reused a barrier is from stat, access or open. */
+	/*
+	 * A GETATTR that reused a barrier is from stat, access or open, none of
+	 * which adds a watch.
+	 */
 	if (!inotify_tracks_watches(inotify) || r->reuses_barrier) {
 		return;
 	}

@@ -18,7 +18,8 @@
  * number, and raises IN_DELETE_SELF.
  *
  * A change is repeated only where a watch may exist. FUSE does not report
- * watches, so the daemon infers them, and keeps the result in the ledger:
+ * watches, so the daemon infers them, and keeps the result for its successor
+ * (fs/saved/ledger.h):
  *
  *   1. inotify_add_watch(2) checks the read permission before it adds a watch.
  *      That GETATTR marks the inode until the kernel forgets it.
@@ -30,8 +31,9 @@
  *   5. A watch on a symbolic link may send no GETATTR either. So a link counts
  *      as watched while the kernel knows it.
  *
- * The directories on the path to a watched inode count as watched too. The
- * removal or renaming of a file that a local program has used is also repeated.
+ * The directories on the path to a watched inode count as watched too. If a
+ * local program has used a file, its removal or renaming is repeated even
+ * without a watch.
  *
  * `inotify` is NULL without the option, and every function accepts that.
  *
@@ -83,8 +85,9 @@ void inotify_answer(struct inotify *inotify, const void *message, size_t len);
 void inotify_note_entry(struct inotify *inotify, const struct inode *inode);
 
 /*
- * The same for a LOOKUP of a name in the store. May reduce *cache_s, and reads
- * /proc. Errors: -ESTALE, with which the LOOKUP must fail; see known_add().
+ * Like inotify_note_entry(), for a LOOKUP of a name in the store. May reduce
+ * *cache_s, and reads /proc. Errors: -ESTALE, with which the LOOKUP must fail;
+ * see known_add().
  */
 int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 			const struct inode *inode, double *cache_s);
@@ -92,22 +95,26 @@ int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 /* While this returns true, no reply may let the kernel cache attributes. */
 bool inotify_tracks_watches(const struct inotify *inotify);
 
-/* Applies rules 1 and 3, before the reply to a GETATTR. Reads /proc. */
+/*
+ * Before the reply to a GETATTR, checks in /proc whether its caller is adding a
+ * watch (rules 1 and 3 above).
+ */
 void inotify_detect_watch(struct inotify *inotify, const struct request *r);
 
-/* As known_note_listing(). */
+/* Records that a directory was opened or closed; see rule 2 above. */
 void inotify_note_listing(struct inotify *inotify, uint64_t ino, bool is_open);
 
-/* As known_note_getattr(). */
+/* Records a GETATTR's arrival or its answer; see known_note_getattr(). */
 void inotify_note_getattr(struct inotify *inotify, uint64_t ino,
 			  bool is_answered);
 
 /*
- * If `ino` is a directory that was just renamed, waits up to REPLAY_BUSY_MS for
- * its IN_CREATE. A lookup of the new name would prevent that; see known.h.
+ * If `ino` is a directory that was just renamed, waits up to REPLAY_BUSY_MS
+ * until its IN_CREATE has been raised. Call it before looking up the new name,
+ * because that lookup would prevent the event; see known.h.
  */
 void inotify_await_move(struct inotify *inotify, uint64_t ino);
 
-/* As replay_delay_exec(). */
+/* Makes an execve(2) wait for the helper's write; see replay_delay_exec(). */
 bool inotify_delay_exec(struct inotify *inotify, struct request *r,
 			request_step step);

@@ -1,6 +1,7 @@
 /*
- * Creating, linking or renaming an inode raises its revision, so a reply with a
- * revision at least that of the event is one that may have cached the new name.
+ * Implements known.h. Creating, linking or renaming an inode raises its
+ * revision. So the kernel may have cached an event's new name only if a reply
+ * has shown the inode with at least that event's revision.
  */
 #include "fs/inotify/known.h"
 
@@ -216,9 +217,10 @@ size_t known_list(struct known *known, uint64_t **out)
 }
 
 /*
- * Returns true if the name may be in use. A cached directory keeps its mounts
- * and working directories when it moves. So it may be in use if it had another
- * name before, or if another directory may have moved into it.
+ * Returns true if the name that the inode got at `revision` may be in use. A
+ * cached directory keeps its mounts and working directories when it moves. So a
+ * directory also counts as in use if it had another name before, or if another
+ * directory may have moved into it.
  */
 static bool is_held(const struct known *known, const struct known_inode *record,
 		    uint64_t revision) REQUIRES(known->files->lock)

@@ -2,12 +2,13 @@
  * Tracks how the inodes that the kernel knows are used. Only those can have an
  * inotify watch. The records are those of fs/file/refs.h.
  *
- * The helper can raise IN_CREATE and IN_MOVED_TO only for a name that the
- * kernel takes to be absent. If a program has already looked the new name up,
- * the helper must hide it: answer its own LOOKUP with ENOENT, so that the
- * kernel drops the cached name. That would detach mounts at or below the name,
- * and mark working directories and open files as deleted. So the records also
- * say how recent names were used.
+ * The inotify helper (inotify.h) can raise IN_CREATE and IN_MOVED_TO only for a
+ * name that the kernel takes to be absent. If a program has already looked the
+ * new name up, the name must be "hidden": the helper's LOOKUP gets ENOENT, so
+ * that the kernel drops the cached name. Dropping a name detaches the mounts at
+ * or below it, and marks working directories and open files as deleted. So the
+ * records also say how recent names were used, and known_hide() refuses to hide
+ * a name that is in use.
  *
  * Thread: any.
  */
@@ -21,7 +22,10 @@
 #include "fs/file/refs.h"
 
 enum {
-	/* By then, an open(2) that has looked a name up has sent its OPEN. */
+	/*
+	 * A name is "quiet" this long after its last LOOKUP. By then, an
+	 * open(2) that looked it up has sent its OPEN.
+	 */
 	KNOWN_QUIET_MS = 10,
 	KNOWN_POLLED_MS = 40,  /* See known_hide(). */
 	KNOWN_GETATTR_MS = 50, /* See known_await_getattr(). */
@@ -29,7 +33,7 @@ enum {
 
 struct known {
 	struct files *files; /* Constant. */
-	/* No event up to this revision needs a name hidden any more. */
+	/* Events up to this revision are replayed, and need no hiding. */
 	_Atomic uint64_t replayed;
 	atomic_bool tracks_watches; /* If not, all inodes count as watched. */
 
@@ -61,9 +65,10 @@ void known_fini(struct known *known);
 bool known_is_recent(const struct known *known, const struct inode *inode);
 
 /*
- * Records a use, between refs_add() and the reply. Returns false instead if the
- * LOOKUP would confirm the name that is being dropped. It must then fail with
- * ESTALE, and the kernel repeats it when the helper has unlocked the directory.
+ * Records a use of the name, between refs_add() and the reply. Returns false
+ * instead if the reply would confirm the name that is being hidden. The LOOKUP
+ * must then fail with ESTALE, and the kernel repeats it when the helper has
+ * unlocked the directory.
  */
 bool known_add(struct known *known, const struct inode *inode,
 	       struct known_use use);
@@ -76,8 +81,9 @@ void known_note_getattr(struct known *known, uint64_t ino, bool is_answered);
 
 /*
  * Waits until a program's GETATTR of a regular file is answered or is
- * KNOWN_GETATTR_MS old. Of two overlapping replies the kernel keeps the first.
- * If that were the helper's, the program could map more than the kernel's size.
+ * KNOWN_GETATTR_MS old, so that the helper's reply does not overtake it. Of two
+ * overlapping replies the kernel keeps the first. If that were the helper's,
+ * the program could map more than the size that the kernel has.
  */
 void known_await_getattr(struct known *known, uint64_t ino);
 
@@ -90,9 +96,10 @@ bool known_may_be_watched(struct known *known, uint64_t ino);
 uint32_t known_type(struct known *known, uint64_t ino);
 
 /*
- * Returns the link count for a reply to the helper, which must not lower it.
- * The kernel subtracts a program's unlink itself, perhaps after this reply. At
- * 0 it would refuse link(2) and raise IN_DELETE_SELF for a file that exists.
+ * Returns the link count for a reply to the helper, which must not lower the
+ * kernel's count. The kernel subtracts a program's unlink itself, perhaps after
+ * this reply. If its count reached 0, it would refuse link(2) and raise
+ * IN_DELETE_SELF for a file that exists.
  */
 uint32_t known_nlink(struct known *known, const struct inode *inode);
 
@@ -103,9 +110,10 @@ size_t known_list(struct known *known, uint64_t **out);
  * Begins to hide the name that `ino` got in `parent` at `revision`. The helper
  * must hold the directory's lock, so that no program can newly cache the name.
  *
- * A file that programs keep opening is never quiet. A caller that has tried for
- * KNOWN_POLLED_MS `insists`, and the name is then hidden if it was looked up in
- * that time. /proc shows the descriptors that are open just then as deleted.
+ * A file that programs keep opening never becomes quiet. A caller that has
+ * tried for KNOWN_POLLED_MS therefore sets `insists`, and the name is then
+ * hidden anyway if it was looked up in that time. /proc shows the descriptors
+ * that are open just then as deleted.
  *
  * Errors: -EEXIST if the name may be in use; -EBUSY if it is in use for now.
  */

@@ -1,6 +1,7 @@
 /*
- * Turns changes into calls. A watch on a directory needs a call on the name in
- * it, and a watch on a file needs a call on that inode.
+ * Turns changes into the inotify helper's calls; see replay.h. A watch on a
+ * directory needs a call on the name in it, and a watch on a file needs a call
+ * on that inode.
  */
 #include "fs/inotify/replay.h"
 
@@ -176,7 +177,8 @@ static int attempt(struct replay *replay, const struct change *change,
 	}
 	/*
 	 * An OPEN for execve(2) marks its handle and then checks `writing`.
-	 * This does the reverse, so at least one of them sees the other.
+	 * This function sets `writing` and then checks the handles, so at least
+	 * one of the two sees the other.
 	 */
 	set_writing(replay, action == CALL_MODIFY ? call.target : 0);
 	answers_begin(&replay->answers, &call);
@@ -190,7 +192,7 @@ static int attempt(struct replay *replay, const struct change *change,
 	return rv == -EEXIST && refusal == -EBUSY ? -EBUSY : rv;
 }
 
-/* Returns true if the call's path may have been out of date. */
+/* Returns true if a retry may help, because the path may have been outdated. */
 static bool is_transient(enum call_action action, int error)
 {
 	if (calls_removes_name(action) && error == -EPERM) {
@@ -242,7 +244,10 @@ static bool raise_event(struct replay *replay, const struct change *change,
 	    atomic_load(&replay->cancelled)) {
 		return true;
 	}
-	/* After the other actions, the callers fall back on CALL_ATTRIB. */
+	/*
+	 * Log the loss only for the last resorts. After the other actions, the
+	 * callers fall back on CALL_ATTRIB.
+	 */
 	if (action == CALL_ATTRIB || action == CALL_DELETE_SELF) {
 		logger_event(replay->logger, LOGGER_WARNING, "inotify-lost",
 			     "reason=\"%s\" inode=%" PRIu64,
@@ -302,8 +307,8 @@ static void replay_written(struct replay *replay, const struct change *change)
 static void replay_created(struct replay *replay, const struct change *change)
 {
 	/*
-	 * The new name of a local change may be in use, which known.h does not
-	 * track.
+	 * Do not hide the name that a local change gave to a known inode. It
+	 * may be in use, and known.h does not track that for local changes.
 	 */
 	const bool may_hide = !change->is_local ||
 			      known_type(&replay->known, change->ino) == 0;
@@ -322,8 +327,9 @@ static void replay_created(struct replay *replay, const struct change *change)
 }
 
 /*
- * If the inode has got its old name back, the kernel may have cached that name
- * all along, with mounts and open files. The later creation must not hide it.
+ * If the inode has got its old name back, marks that name as in use, so that
+ * replaying its later creation does not hide it. The kernel may have cached the
+ * name all along, with mounts and open files.
  */
 static void hold_if_back(struct replay *replay, const struct change *change)
 {
@@ -342,7 +348,8 @@ static bool moves_directory(const struct change *change, enum event_op op)
 }
 
 /*
- * A renamed directory is handled before its old name. The kernel moves it when
+ * Replays the loss of a name. For a renamed directory, the call on the inode
+ * comes before the call on its old name. The kernel moves the directory when
  * the helper looks up its new name, and would otherwise drop it with the old
  * name.
  */
@@ -350,7 +357,10 @@ static void replay_deleted(struct replay *replay, const struct change *change,
 			   bool in_parent)
 {
 	const bool moved = moves_directory(change, EVENT_MOVED_FROM);
-	/* IN_MOVED_FROM would make programs drop a directory's watches. */
+	/*
+	 * Report a renamed directory as deleted, because IN_MOVED_FROM would
+	 * make programs drop their watches on it.
+	 */
 	const enum call_action action = change->op == EVENT_MOVED_FROM && !moved
 						? CALL_MOVE_AWAY
 						: CALL_DELETE;
@@ -369,8 +379,10 @@ static void replay_deleted(struct replay *replay, const struct change *change,
 }
 
 /*
- * Even without a watch, the kernel must learn that one of its inodes has lost a
- * name. It then frees the inode, or moves a directory with its mounts.
+ * Returns true if the change must be replayed, which is mostly because of a
+ * watch. But even without one, the kernel must learn that an inode which it
+ * knows has lost a name. It then frees the inode, or moves a directory with its
+ * mounts.
  */
 static bool is_needed(struct known *known, const struct change *change)
 {
@@ -423,9 +435,9 @@ static void replay_change(struct replay *replay, const struct change *change)
 }
 
 /*
- * changes[i] is replayed before the earlier changes. If one of those moved a
- * directory away from the same name, that directory is handled first, or the
- * kernel would drop it with the name.
+ * Prepares for changes[i], which is replayed ahead of the earlier changes. If
+ * one of those moved a directory away from the same name, this handles that
+ * directory first. Otherwise the kernel would drop it with the name.
  */
 static void vacate_name(struct replay *replay, const struct change *changes,
 			size_t i)

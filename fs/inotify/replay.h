@@ -1,5 +1,6 @@
 /*
- * Chooses the helper's calls for each change, and repeats those that fail.
+ * Chooses the inotify helper's system calls (calls.h) that repeat each change
+ * on the mount, and retries those that fail.
  *
  * The store may have changed again since the event. A call that no longer fits
  * is left out, because the later change raises an event for the same path.
@@ -80,9 +81,10 @@ int replay_init(struct replay *replay);
 void replay_fini(struct replay *replay);
 
 /*
- * Together, these replay changes that are given in the order of their
- * revisions. The first takes the new names of directories: no helper may use
- * one in a path before its IN_CREATE (known.h). The second takes the rest.
+ * Together, these replay a batch of changes, given in the order of their
+ * revisions. Call replay_directory_moves() first. It handles the new names of
+ * renamed directories, because no helper process may use such a name in a path
+ * before its IN_CREATE (known.h). replay_changes() handles the rest.
  */
 void replay_directory_moves(struct replay *replay, const struct change *changes,
 			    size_t n);

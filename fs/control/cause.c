@@ -1,6 +1,7 @@
 /*
- * The leader refuses a request with a bare error number. This node's view of
- * the members and the limits tells the causes apart.
+ * Implements cause.h. The leader refuses a request with a bare error number,
+ * which can have several causes. This node tells them apart by what it knows of
+ * the members and the limits.
  */
 #include "fs/control/cause.h"
 
@@ -21,7 +22,7 @@ struct search {
 	char *out;
 };
 
-/* Between nodes, these numbers have the meanings in huffleraft-protocol(7). */
+/* The nodes give these error numbers the meanings in huffleraft-protocol(7). */
 struct cause cause_of_member_error(int error)
 {
 	static const struct {
@@ -194,8 +195,9 @@ static unsigned find_target(const struct search *s,
 }
 
 /*
- * A new learner has its role at once, so recognise it by its match index, which
- * is 0 until its snapshot is installed.
+ * Returns true if the member is still being added. A new learner has its role
+ * at once, so it is recognised by its match index, which is 0 until its
+ * snapshot is installed.
  */
 static bool is_joining(const struct node_member *m)
 {

@@ -14,8 +14,8 @@
 enum { CAUSE_MAX = 1024 };
 
 /*
- * Keep the two within 61 bytes together where possible: the huffctl of older
- * releases cuts off the rest.
+ * The explanation of an error. Where possible, keep `text` and `remedy` within
+ * 61 bytes together, because the huffctl of older releases cuts off the rest.
  */
 struct cause {
 	const char *text;

@@ -54,8 +54,9 @@ static void complete_address(const char *address, char out[ADDRESS_MAX])
 }
 
 /*
- * Returns n for a member's `name`: the FNV-1a hash of its address, and two bits
- * for the spelling. Each spelling needs its own inode, because the kernel
+ * Returns the n of the inode numbers above for a member's `name` in .join: the
+ * FNV-1a hash of its address, and two bits for the spelling (with "learner@",
+ * or without the port). Each spelling needs its own inode, because the kernel
  * allows a directory only one name.
  */
 static uint64_t member_number(const char *name)
@@ -80,8 +81,9 @@ static uint64_t member_ino(unsigned row, const char *name)
 }
 
 /*
- * A member is listed under its address. The address without the default port
- * finds it too, and so does "learner@ADDRESS" if it is a learner.
+ * Finds the member whose name in .join has this member_number(). A member is
+ * listed under its address. The address without the default port finds it too,
+ * and so does "learner@ADDRESS" if it is a learner.
  */
 static bool find_member(struct control *control, uint64_t number,
 			struct node_member *out)
@@ -143,7 +145,7 @@ const char *control_learner_address(const char *name)
 		       : NULL;
 }
 
-/* `dir` is NULL for the root. */
+/* Returns true if `file` is in `dir`, which is NULL for the root. */
 static bool is_in(const struct control_file *file,
 		  const struct control_file *dir)
 {
@@ -170,7 +172,7 @@ static unsigned find_row(const struct control *control,
 	return i;
 }
 
-/* An entry belongs to the same member as its directory, if any. */
+/* Returns the inode number of `row` in `parent`, for the same member if any. */
 static uint64_t entry_ino(uint64_t parent, unsigned row)
 {
 	return parent == STORE_ROOT_INO ? CONTROL_INO_MIN + row

@@ -28,7 +28,7 @@ struct last_errors;
 
 enum { CONTROL_NAMES_MAX = NODE_MEMBERS_MAX };
 
-/* The arguments of a text function. */
+/* The arguments of control_file.text. */
 struct control_query {
 	struct control *control;
 	const struct control_file *file;
@@ -63,7 +63,7 @@ struct control {
 	pid_t keeper_pid; /* 0 without --keep-mount. */
 	int64_t crash_s;  /* As in struct keeper_page. */
 
-	/* The mount feeds these. */
+	/* The mount keeps these up to date. */
 	struct op_stats op_stats;
 	struct health_mount mount;
 	/*

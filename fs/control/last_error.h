@@ -5,9 +5,10 @@
  *   1 of 3 voters reachable: n1 ok, n2 no route to host, n3 not connected
  *
  * FUSE requests carry inode numbers, so recently looked-up names are cached to
- * reconstruct the path. Its unknown part is shown as "/...". paths.h cannot do
- * that: calls also fail on the loop, which must not wait for the store, and for
- * control files, removed files and uncommitted ones, which it cannot name.
+ * reconstruct the path. Its unknown part is shown as "/...". paths.h is not
+ * used, for two reasons. It reads the store, which the loop must not wait for
+ * when a call fails there. And it cannot name control files, removed files or
+ * uncommitted ones.
  *
  * Thread: any.
  */

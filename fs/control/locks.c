@@ -153,7 +153,7 @@ static json_t *node_json(const struct lock_list *list, uint64_t session)
 			return json_string(label_of(list, member));
 		}
 	}
-	/* The session may have ended since the locks were read. */
+	/* The ID is 0 if the session has ended since the locks were read. */
 	return id == 0 ? json_null() : json_sprintf("%016" PRIx64, id);
 }
 
@@ -197,7 +197,7 @@ static json_t *lock_json(const struct lock_list *list,
 		"waiting", listed->waiting, "local", listed->is_local);
 }
 
-/* Jansson does not escape DEL. */
+/* Writes Jansson's output to `f`, and escapes DEL, which Jansson does not. */
 static int put_json(const char *json, size_t len, void *f)
 {
 	for (size_t i = 0; i < len; i++) {
@@ -231,7 +231,7 @@ static int format(const struct lock_list *list, char **text)
 		ok = json_array_append_new(
 			     lost, lock_json(list, &list->lost[i])) == 0;
 	}
-	/* ASCII keeps the control codes of names off a terminal. */
+	/* ASCII output keeps control codes in file names off the terminal. */
 	ok = ok &&
 	     json_dump_callback(json, put_json, f,
 				JSON_INDENT(2) | JSON_ENSURE_ASCII) == 0 &&

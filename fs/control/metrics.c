@@ -297,7 +297,9 @@ static void put_history(struct output *out, const struct node_status *s)
 	}
 }
 
-/* Only the kernel knows this sum of the log's and RocksDB's writes. */
+/*
+ * Asks the kernel, which alone sees both RocksDB's and the Raft log's writes.
+ */
 static void put_bytes_written(struct output *out)
 {
 	static const char field[] = "write_bytes: ";

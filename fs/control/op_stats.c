@@ -12,7 +12,10 @@
 
 enum {
 	PROBES_MAX = 16,
-	/* Since Linux 6.18. libfuse 3.18 passes both to one handler. */
+	/*
+	 * The opcode of COPY_FILE_RANGE's 64-bit variant (Linux 6.18). libfuse
+	 * 3.18 passes both variants to one handler.
+	 */
 	COPY_FILE_RANGE_64 = 53,
 };
 

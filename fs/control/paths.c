@@ -64,7 +64,7 @@ void paths_fini(struct paths *paths)
 	}
 }
 
-/* Adds the entries of `parent`; only its directories if `wanted` is one. */
+/* Lists `parent` into paths->names; only directories if `wanted` is one. */
 static int list(struct paths *paths, const struct store_view *view,
 		uint64_t parent, const struct inode *wanted)
 {
@@ -91,7 +91,11 @@ static int list(struct paths *paths, const struct store_view *view,
 	return rv < 0 ? rv : 0;
 }
 
-/* A directory knows its parent. Other files need a breadth-first search. */
+/*
+ * Lists directories until `wanted` is among the names. For a directory that
+ * takes one listing, because it knows its parent. Other files need a
+ * breadth-first search.
+ */
 static int search(struct paths *paths, const struct store_view *view,
 		  const struct inode *wanted)
 {
@@ -120,7 +124,7 @@ static bool is_current(struct paths *paths, const struct store_view *view,
 	       inode.ino == listed->ino;
 }
 
-/* Stands in for store_name(). */
+/* Does the work of store_name() when the store has no name index. */
 static int find_name(struct paths *paths, const struct store_view *view,
 		     uint64_t ino, struct store_name *out)
 {

@@ -56,7 +56,10 @@ static inline uint64_t stale_to_kernel(uint64_t ino, uint64_t origin)
 	return ino | (origin - stale_to_store(origin));
 }
 
-/* Does the same for the store's `parent` of the kernel's directory `dir`. */
+/*
+ * Like stale_to_kernel(), for the store's `parent` of the kernel's directory
+ * `dir`. The parent of a tree's root is the root of the mount.
+ */
 static inline uint64_t stale_parent_to_kernel(uint64_t parent, uint64_t dir)
 {
 	return stale_to_store(dir) == STORE_ROOT_INO

@@ -165,7 +165,7 @@ static json_t *history_json(const struct node_status *s)
 		(json_int_t)h->spare_bytes);
 }
 
-/* How far back undo reaches, and why not further. */
+/* Reports how far back `huffctl undo` reaches, and why not further. */
 static json_t *reach_json(const struct node_status *s)
 {
 	const struct history_status *h = &s->history;

@@ -16,7 +16,10 @@
 
 enum {
 	DEPTH_MAX = 64, /* The bits in txn_scan.arrays. */
-	/* Bounds Jansson's memory. A valid step has at most 12 items. */
+	/*
+	 * Bounds the commas and brackets, and so Jansson's memory. A valid step
+	 * has at most 12 of them.
+	 */
 	ITEMS_MAX = 32 * TRANSACTION_STEPS_MAX,
 	DEFAULT_MODE = 0644,
 };
@@ -150,8 +153,9 @@ static const char *text_of(const json_t *value)
 }
 
 /*
- * Accepts padded base64 (RFC 4648), and the newlines that base64(1) adds.
- * OpenSSL's decoder would cut a value short at a '-', without an error.
+ * Decodes padded base64 (RFC 4648), and skips the newlines that base64(1) adds.
+ * OpenSSL's decoder is not used, because it would cut a value short at a '-',
+ * without an error.
  */
 static bool decode_base64(struct parser *p, const char *text, size_t len)
 {
@@ -491,7 +495,10 @@ static int parse_root(struct parser *p, json_t *root)
 	return rv;
 }
 
-/* Takes the claim out of the document, and encodes the rest. */
+/*
+ * Encodes the document. Its "claim" (txn_document.h) is no list of steps, so it
+ * is taken out first and appended at the end.
+ */
 static int encode_root(struct parser *p, json_t *root, uint8_t **data,
 		       size_t *len)
 {
@@ -541,8 +548,8 @@ int txn_document_encode(const struct txn_document *document, uint8_t **data,
 	}
 	if (s->depth > DEPTH_MAX) {
 		/*
-		 * The scan stopped early, so s->items may be too low for
-		 * p.steps.
+		 * Refuse before parsing: the scan stopped early, so s->items
+		 * may be too low to size p.steps.
 		 */
 		err_set(err, ERR_EXIT_USAGE,
 			"the document is nested too deeply");
@@ -556,7 +563,7 @@ int txn_document_encode(const struct txn_document *document, uint8_t **data,
 			error.column, error.text);
 		return -EINVAL;
 	}
-	/* A bracket or a comma precedes each element. */
+	/* s->items suffices: a bracket or a comma precedes each step. */
 	p.steps = check_calloc(s->items, sizeof(*p.steps));
 	p.binary = check_malloc(s->len);
 	rv = encode_root(&p, root, data, len);

@@ -44,8 +44,9 @@ int txn_document_append(struct txn_document *document, const char *buf,
 
 /*
  * Parses a document that has ended, and encodes its comparisons, puts, deletes
- * and edits in this order, and its claim. Errors: those of
- * transaction_encode(). Owns: the caller frees *data.
+ * and edits in this order. Its "claim", the unverified name of the user for
+ * whom the writer acts, comes last. Errors: those of transaction_encode().
+ * Owns: the caller frees *data.
  */
 int txn_document_encode(const struct txn_document *document, uint8_t **data,
 			size_t *len, struct err *err);

@@ -92,8 +92,9 @@ void backups_tick(struct backups *backups)
 }
 
 /*
- * Unlike other reads, this does not use request_read_status(): the empty tree
- * of an uninitialised node must not be mistaken for a backup.
+ * Begins the backup. Unlike other reads, this does not use
+ * request_read_status(), which lets a node without data serve its empty tree.
+ * That tree must not be mistaken for a backup.
  */
 static void open_after_barrier(struct request *r, int status)
 {

@@ -5,7 +5,8 @@
  * in time. Each READ takes the next bytes from that writer.
  *
  * The length of a backup is unknown in advance, and its bytes come only once
- * and in order. A READ that depends on either gets an error; see BACKUP_SIZE.
+ * and in order. So a READ out of order gets an error, and so does a program
+ * that trusts the file's size; see BACKUP_SIZE.
  *
  * Thread: FUSE workers and the work queue.
  */
@@ -20,9 +21,9 @@ enum {
 	/* A backup that is not read for this long releases its view. */
 	BACKUP_IDLE_MS = READ_VIEW_AGE_MAX_MS,
 	/*
-	 * The size of .snapshot. With 0, tar(1) and others that stop at the
-	 * size would copy nothing and report success. With 1 they ask for that
-	 * one byte, and the READ can fail.
+	 * The size that stat(2) shows for .snapshot. With 0, tar(1) and others
+	 * that stop at the size would copy nothing and report success. With 1
+	 * they ask for exactly one byte, and that READ is refused.
 	 */
 	BACKUP_SIZE = 1,
 };

@@ -11,8 +11,8 @@
 enum { REQUEST_MAX = 64 };
 
 /*
- * Parses the request into the command. Its text is in c->name, a field that
- * this command does not send.
+ * Parses "KEY VALUE" into the command. The text is in c->name, which is free
+ * for that because this command does not send it.
  */
 static bool parse(struct command *c)
 {
@@ -56,8 +56,8 @@ static void configured(struct request *r, int status)
 }
 
 /*
- * Runs after a read barrier, so that it sees an upgrade that another member has
- * just finished.
+ * Proposes the setting. This runs after a read barrier, so that it sees an
+ * upgrade that another member has just finished.
  */
 static void propose(struct request *r, int status)
 {

@@ -151,7 +151,10 @@ static int parse_moment(struct request *r, struct moment *out)
 	return -ENOENT;
 }
 
-/* Returns -ENOTUNIQ and sets r->reason if the revision is in a gap, else 0. */
+/*
+ * Returns -ENOTUNIQ and sets r->reason if the revision is in a "gap", a range
+ * whose trees were pruned (store/history/history.h). Otherwise returns 0.
+ */
 static int check_gap(struct request *r, struct history *h, uint64_t revision)
 {
 	struct history_event gap;
@@ -243,31 +246,33 @@ static int resolve_point(struct request *r, const struct history_point *point,
 {
 	struct fs *fs = fs_of(r);
 	/*
-	 * Hash the time in, so that a point that is made again gets a new
-	 * inode. The kernel never revives the inode of a removed directory.
+	 * Include the point's time in the hash, so that a point that is removed
+	 * and made again gets a new inode. The kernel never revives the inode
+	 * of a removed directory.
 	 */
 	const uint64_t ino = past_root(&fs->past, point->revision,
 				       hash_name(r, point->time_ns));
 	int rv = fs_getattr(fs, ino, root);
 
 	/*
-	 * Leave the point's time for this thread's next GETATTR (past.h), so
-	 * that a stat(2) by name shows when the point was made. A call that
-	 * enters the tree uses that note up in its permission check, and then
-	 * sees the root as it was.
+	 * Leave a note with the point's time for this thread's next GETATTR
+	 * (past.h), so that a stat(2) by name shows when the point was made. If
+	 * the call enters the tree instead, its permission check consumes the
+	 * note, and later GETATTRs show the root's own time.
 	 */
 	past_leave_note(&fs->past, r->tid, ino, point->time_ns);
 	if (rv != -ESTALE) {
 		return rv;
 	}
-	/* This node lacks the tree, but rmdir(2) needs an entry. */
+	/* This node lacks the tree. Make up an entry, which rmdir(2) needs. */
 	*root = (struct inode){.ino = ino, .mode = S_IFDIR, .nlink = 2};
 	return 0;
 }
 
 /*
- * `mkdir -p .rev/$(date +%F)` would succeed without making a point if that name
- * existed. So a day or a minute names a tree only once it has ended.
+ * Returns true if the name is a day or a minute that has not ended yet. Such a
+ * name must not exist in .rev, or `mkdir -p .rev/$(date +%F)` would succeed
+ * without making a point.
  */
 static bool is_unfinished(const char *name, int64_t time_ns)
 {
@@ -363,7 +368,10 @@ static int rev_list(struct request *r, int status, struct control_name **out)
 		rv = history_list_hours(h, &hours, &all);
 	}
 	for (uint32_t i = 0; i < all; i++) {
-		/* Skip held trees, and unfinished hours (is_unfinished()). */
+		/*
+		 * Skip the trees that are listed only because of .ctl/hold, and
+		 * the hours whose names is_unfinished() would refuse.
+		 */
 		if (hours[i].until_ns != 0 &&
 		    history_next_hour(hours[i].from_ns) <=
 			    clock_realtime_ns() - MINUTE_NS) {
@@ -401,7 +409,7 @@ static void point_added(struct request *r, int status)
 	request_post(r, reply_root, status);
 }
 
-/* Adds a named point. The LOOKUP before has checked the cluster version. */
+/* Adds a named point. The preceding LOOKUP checked the cluster version. */
 static void rev_mkdir(fuse_req_t req, uint64_t parent, const char *name)
 {
 	struct request *r = new_request(req, VERB_MKDIR, parent, name);

@@ -1,11 +1,14 @@
 /*
- * .rev, whose entries are the tree at a revision, a time or a named point,
- * .ctl/forget and .ctl/hold. fs/ops serves what lies below those entries
- * (file/past.h).
+ * The control files of the history. Each entry of .rev is the tree at a
+ * revision, a time or a named point; fs/ops serves what lies below those
+ * entries (fs/file/past.h). A write to .ctl/forget discards the history before
+ * a revision or a time. A write to .ctl/hold protects one tree from pruning for
+ * a while.
  *
  * .ctl/frozen/now is the current tree, as .rev would show it, for any user. It
- * is not in .rev, because the kernel's cache of that directory would tell users
- * which named points exist, and let them drop those names.
+ * is not in .rev, because users would then need access to that directory. The
+ * kernel's cache of .rev would tell them which named points exist, and let them
+ * drop those names.
  *
  * A name is resolved after the read barrier, so a point or a `forget` holds on
  * every node as soon as its call has returned.

@@ -1,10 +1,12 @@
 /*
  * .ctl/log, which lists the events of the history, newest first. A descriptor
- * holds only its position, so a slow reader pins nothing. It reaches the end
- * of the file where the events are no longer kept.
+ * holds only its position, so a slow reader keeps no old data on the disk. The
+ * file ends where the events are no longer kept.
  *
- * .ctl/claims has the same lines, each after the event's claim and a tab.
- * .ctl/events has those of .ctl/claims, with event_detailed_name().
+ * .ctl/claims has the same lines, each after the event's "claim" and a tab. A
+ * claim is the unverified name of the user for whom the writer acted.
+ * .ctl/events is like .ctl/claims, but names operations with
+ * event_detailed_name().
  *
  * Thread: FUSE workers and the work queue.
  */

@@ -62,7 +62,10 @@ static void leave(fuse_req_t req, uint64_t parent, const char *address)
 	if (r == NULL) {
 		return;
 	}
-	/* Add the port, or the host could match another member's name. */
+	/*
+	 * Add the default port, so that a bare host cannot be mistaken for
+	 * another member's name.
+	 */
 	member = address_of(r);
 	if (address_complete(member, ADDRESS_DEFAULT_PORT, complete) == 0) {
 		member = complete;

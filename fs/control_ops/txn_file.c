@@ -138,7 +138,7 @@ static void txn_file_flush(fuse_req_t req, uint64_t ino, void *state)
 	}
 }
 
-/* Only the writer of a document that was applied has something to read. */
+/* Answers a READ. It fails unless this descriptor's document was applied. */
 static void txn_file_read(fuse_req_t req, uint64_t ino, size_t size,
 			  uint64_t offset, const struct fuse_file_info *fi)
 {
@@ -309,9 +309,10 @@ static void proposed(struct request *r, int status)
 static void await_deferred(struct request *r, int status);
 
 /*
- * Does for a step's path what LOOKUP and OPEN would: waits for a provisional
- * file on it, and commits the caller's own truncation. Returns true if r is
- * parked.
+ * Does for the path of a transaction's step what LOOKUP and OPEN would do:
+ * waits for a file on it whose create is deferred, and commits the caller's own
+ * deferred truncation (fs/file/deferred.h). Returns true if the request now
+ * waits; await_deferred() then continues it.
  */
 static bool await_path(struct txn_request *t,
 		       const struct transaction_step *step)
@@ -337,7 +338,11 @@ static bool await_path(struct txn_request *t,
 				await_deferred);
 }
 
-/* A deferred change that fails to commit is not an error of the transaction. */
+/*
+ * Commits the deferred changes on the transaction's paths, and then proposes
+ * it. A deferred change that fails to commit is not an error of the
+ * transaction.
+ */
 static void await_deferred(struct request *r, int status)
 {
 	struct txn_request *t = txn_request_of(r);
@@ -367,7 +372,10 @@ static bool is_supported(struct request *r)
 	       transaction_version(&txn_request_of(r)->transaction);
 }
 
-/* Runs after a read barrier: this node may not have applied an upgrade yet. */
+/*
+ * Checks the cluster version again after a read barrier, because this node may
+ * not have applied an upgrade yet.
+ */
 static void recheck_version(struct request *r, int status)
 {
 	const unsigned version =

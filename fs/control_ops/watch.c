@@ -39,7 +39,7 @@ struct watch_stream {
 	struct mutex lock;
 	struct watcher *watcher; /* NULL once the mount is stopping. */
 	bool was_read;
-	bool is_offline; /* According to the lines so far. */
+	bool is_offline; /* The lines so far have reported "offline". */
 	char *line; /* Taken from the watcher but not fully read; or NULL. */
 	uint64_t line_revision; /* The watcher continues after this revision. */
 	size_t line_len;
@@ -216,7 +216,10 @@ static void interrupt_read(struct watch_stream *s, fuse_req_t req)
 	mutex_unlock(&s->lock);
 }
 
-/* The READ may have been answered meanwhile, and its stream freed. */
+/*
+ * Interrupts a READ. It looks for the stream in the list first, because the
+ * READ may have been answered meanwhile, and the stream freed.
+ */
 static void interrupt_cb(fuse_req_t req, void *stream)
 {
 	struct watch_streams *streams = fs_of_req(req)->watch_streams;
@@ -240,7 +243,10 @@ static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
 
 	(void)ino;
 	(void)offset;
-	/* Register before parking: another thread may then free the request. */
+	/*
+	 * Register for interrupts before parking the READ. Once it is parked,
+	 * another thread may answer and free it.
+	 */
 	fuse_req_interrupt_func(req, interrupt_cb, s);
 	mutex_lock(&s->lock);
 	s->was_read = true;
@@ -385,7 +391,8 @@ static void stream_end(struct watch_stream *s)
 	serve(s);
 	mutex_unlock(&s->lock);
 	if (watcher != NULL) {
-		watcher_close(watcher); /* Unlocked: it waits for ready_cb(). */
+		/* This waits for ready_cb(), so s->lock must not be held. */
+		watcher_close(watcher);
 	}
 }
 
@@ -405,7 +412,7 @@ static void watch_release(struct fs *fs, void *state)
 	free(stream);
 }
 
-/* The next daemon answers the parked READs. */
+/* Saves the stream and its parked READs, which the next daemon answers. */
 static void watch_save(void *state, struct saved *record, struct ledger *out)
 {
 	struct watch_stream *s = state;
@@ -465,8 +472,9 @@ static int open_revision(struct request *r)
 	uint64_t revision = store_revision(fs->store);
 	char text[24];
 	/*
-	 * With -o cache, use the published revision. The database may already
-	 * have a change whose invalidation is not in the backlog yet.
+	 * With -o cache, keep store_revision() instead of reading the database.
+	 * The database may already have a change whose invalidation is not yet
+	 * listed in backlog.h.
 	 */
 	int rv = fs->options->cache_s > 0
 			 ? 0

@@ -3,8 +3,9 @@
  * .ctl/watch is like .watch, but with event_detailed_name().
  *
  * OPEN passes the read barrier. Each descriptor of .watch then has a watcher of
- * its own. A READ that finds nothing is parked, and the watch's thread answers
- * it later. As on a pipe, any signal ends the wait with EINTR.
+ * its own (cluster/watch/watch.h). A READ that finds nothing is "parked": it
+ * waits without a thread, and the watch's thread answers it later. As on a
+ * pipe, any signal ends the wait with EINTR.
  *
  * With -o cache, the OPEN and each line wait for the invalidation of the
  * changes up to their revision (backlog.h).

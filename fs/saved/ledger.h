@@ -1,9 +1,11 @@
 /*
- * A file of records (record.h) in shared memory. Each change is in the file at
- * once and without a system call, so it survives a crash of the daemon.
+ * A "ledger" is a file of records (record.h) in shared memory, which one daemon
+ * leaves to the next. Each change is in the file at once and without a system
+ * call, so it survives a crash of the daemon.
  *
- * The owner of a record keeps its "slot", which is 0 while there is none. The
- * daemon aborts if the file cannot grow, as it does without other memory.
+ * A record's "slot" is its offset in the file. The module that owns the record
+ * remembers the slot, or 0 while it has no record. If the file cannot grow, the
+ * daemon aborts, as it does when other memory runs out.
  *
  * Thread: any, one at a time for each slot. The lock is a leaf.
  */

@@ -44,7 +44,7 @@ static const struct {
 	[SAVED_RANGE] = {NUMBERS(range), 0},
 };
 
-/* Codes what follows the size and the kind. */
+/* Encodes or decodes the part of a record after its size and kind. */
 static void code_body(struct codec *c, struct saved *record)
 {
 	uint32_t numbers_n = kinds[record->kind].numbers_n;

@@ -30,7 +30,7 @@ enum {
 enum saved_kind {
 	SAVED_FREE = 0, /* Unused space. */
 	SAVED_HEADER = 1,
-	/* What the kernel has been given. These also survive a crash. */
+	/* These record what the kernel was given, and also survive a crash. */
 	SAVED_REF = 2,
 	SAVED_PAGES = 3,
 	SAVED_CACHED = 4,
@@ -59,7 +59,10 @@ struct saved_header {
 	uint64_t magic, version;
 };
 
-/* A struct inode_ref. The fields from `type` on are in its known_inode. */
+/*
+ * A struct inode_ref of fs/file/refs.h. The fields from `type` on are those of
+ * its struct known_inode.
+ */
 struct saved_ref {
 	uint64_t ino, lookups, keeps_file, keeps_open, is_wal_index, type, last;
 	uint64_t is_watched, listings;
@@ -94,13 +97,16 @@ struct saved_walk {
 	uint64_t tid, ino, error;
 };
 
-/* A struct node_memory, and whether a proposal has had an unknown outcome. */
+/*
+ * What the node needs to continue (struct node_memory), and whether a proposal
+ * has had an unknown outcome.
+ */
 struct saved_node {
 	uint64_t session, next_seq, inos_next, inos_end, spare_next, spare_end;
 	uint64_t quorum_lost_ms, had_unknown_outcome;
 };
 
-/* The bytes are the name. */
+/* A file whose create is deferred. The bytes are its name. */
 struct saved_provisional {
 	uint64_t ino, parent, mode, uid, gid, creator_gid, time_ns, created_ms;
 	uint64_t in_sticky_dir;
@@ -119,13 +125,13 @@ struct saved_handle {
 	uint64_t seen_size, old_value_gone, skipped;
 };
 
-/* A lock owner that has used the handle. It follows that handle. */
+/* A lock owner that has used the handle. It follows the handle's record. */
 struct saved_owner {
 	uint64_t handle, kernel_id, kind, id, session, granted;
 	uint64_t lists_ranges, is_doubted, pid;
 };
 
-/* A lock that an owner's program was told it holds. It follows that owner. */
+/* A lock that a program was told it holds. It follows its owner's record. */
 struct saved_range {
 	uint64_t ino, owner, start, end, type;
 };
@@ -141,7 +147,7 @@ struct saved_listing {
 	uint64_t mode, uid, gid, atime_ns, mtime_ns;
 };
 
-/* The bytes are the name. It follows its listing. */
+/* A readdir cookie, after its listing's record. The bytes are the name. */
 struct saved_cookie {
 	uint64_t listing, number, restarts;
 };
@@ -154,7 +160,10 @@ struct saved_control {
 	uint64_t offset;                         /* Of .ctl/log. */
 };
 
-/* The bytes are the kernel's message. The numbers name its queued LOCK. */
+/*
+ * A request that waits. The bytes are the kernel's message, and the numbers
+ * identify its queued LOCK command, if it has one.
+ */
 struct saved_request {
 	uint64_t session, seq;
 };

@@ -27,7 +27,10 @@
 
 enum { NONE = 0, VACANT = INT_MAX };
 
-/* A longer wait for a request suggests that the caller runs elsewhere. */
+/*
+ * If the companion waits longer than this for a request, the caller has
+ * probably moved to another processor.
+ */
 enum { SLEPT_US = 8 };
 
 static _Thread_local pid_t self;
@@ -122,7 +125,10 @@ static bool pause_while_busy(struct companion *c)
 	       c->surplus->run >= SURPLUS_RUN_MIN;
 }
 
-/* Returns true if the companion has work left. A second caller is no stall. */
+/*
+ * Returns true if the companion was starved: it has work left, although the
+ * caller is still the only one.
+ */
 static bool is_stalled(const struct companion *c)
 {
 	struct pollfd fd = {.fd = c->fuse_fd, .events = POLLIN};
@@ -137,7 +143,11 @@ static void dismiss(struct companion *c)
 
 	for (;;) {
 		state = c->state;
-		if (state < 0) { /* The worker may be starved as it moves. */
+		if (state < 0) {
+			/*
+			 * The worker is changing its scheduling, and may be
+			 * starved meanwhile.
+			 */
 			(void)schedule_like_main(-state);
 			surplus_pause();
 		} else if (atomic_compare_exchange_strong(
@@ -175,8 +185,9 @@ static void guard(struct companion *c)
 }
 
 /*
- * Keeps this worker from receiving, because the kernel would give it the
- * companion's requests. The worker may become the guard meanwhile.
+ * Pauses this worker instead of letting it wait for a request, because the
+ * kernel would give it requests that are meant for the companion. The worker
+ * may become the guard meanwhile.
  */
 static void stand_by(struct companion *c)
 {
@@ -223,7 +234,10 @@ bool companion_receive_begin(struct companion *c)
 
 /* ---- The companion ---------------------------------------------------- */
 
-/* `state` is VACANT or this worker's ID. */
+/*
+ * Makes this worker the companion on `processor`. `state` is the expected value
+ * of c->state: VACANT or this worker's ID.
+ */
 static void move_to(struct companion *c, pid_t state, int processor)
 {
 	cpu_set_t processors;
@@ -257,7 +271,10 @@ void companion_follow(struct companion *c, const struct fuse_in_header *in)
 		return;
 	}
 	c->requests++;
-	/* During other requests, reading /proc could block. */
+	/*
+	 * Finding the caller's processor reads /proc, which could block during
+	 * any other request.
+	 */
 	if (in->opcode != FUSE_LOOKUP && in->opcode != FUSE_GETATTR) {
 		return;
 	}

@@ -5,14 +5,15 @@
  * a worker therefore use two processors, and each request wakes both from their
  * sleep. In a virtual machine, that takes several times as long as the request.
  *
- * So one worker becomes the caller's companion. It moves to the caller's
+ * So one worker becomes the caller's "companion". It moves to the caller's
  * processor and takes the policy SCHED_IDLE, which makes that processor count
  * as idle. A reply then wakes the caller in the same place. That helps only if
- * the worker answers by itself. A caller that waits for read barriers was up to
- * a third slower with a companion, so it gets none.
+ * the worker answers by itself. A caller that waits for read barriers gets no
+ * companion, because one made it up to a third slower.
  *
- * Any other thread can starve the companion, which may hold a mutex or the
- * loop. These rules limit the harm:
+ * Any other thread can starve the companion, even while the companion holds a
+ * mutex or runs the event loop. A second worker, the "guard", therefore watches
+ * it. These rules limit the harm:
  *
  *   1. A companion exists only while another worker is its guard. The guard
  *      handles no request, takes no lock and reads no file meanwhile.
@@ -59,20 +60,25 @@ struct companion {
 	atomic_bool is_enabled;
 	atomic_bool has_guard;
 	_Atomic pid_t state;  /* See companion.c. */
-	_Atomic pid_t stuck;  /* A worker that must end, or 0. */
+	_Atomic pid_t stuck;  /* A worker that cannot leave SCHED_IDLE, or 0. */
 	atomic_uint requests; /* Requests of lone callers. It wraps around. */
 	atomic_bool is_receiving; /* The companion waits for a request. */
 
 	/* Owned by the guard. */
-	uint64_t stalls_end_ms; /* When all stalls so far are forgotten. */
+	/* Each stall adds COMPANION_STALL_MS to this time; see rule 3 above. */
+	uint64_t stalls_end_ms;
 };
 
-/* Has no effect unless rules 4 and 5 are met. Thread: main, before workers. */
+/*
+ * Has no effect unless rules 4 and 5 above are met.
+ * Thread: main, before the workers start.
+ */
 void companion_enable(struct companion *c);
 
 /*
- * Replaces surplus_receive_begin(). Returns false if the worker must end
- * instead, because the daemon has lost the privilege of rule 4.
+ * A worker calls this in place of surplus_receive_begin(). Returns false if the
+ * worker must end instead, because the daemon has lost the privilege of rule 4
+ * above.
  */
 bool companion_receive_begin(struct companion *c);
 

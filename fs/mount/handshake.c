@@ -1,6 +1,8 @@
 /*
- * Catches libfuse's reply to INIT in a pipe, which stands in for the FUSE
- * device meanwhile. fuse_session_custom_io() is disabled since libfuse 3.18.3.
+ * Lets libfuse write its reply to INIT into a pipe, which stands in for the
+ * FUSE device meanwhile, so that the reply can be amended.
+ * fuse_session_custom_io() is no alternative: it is disabled since libfuse
+ * 3.18.3.
  */
 #include "fs/mount/handshake.h"
 
@@ -35,7 +37,10 @@ static int catch_reply(struct fuse_session *session, struct init_request *init,
 {
 	const struct fuse_buf buf = {.mem = init, .size = init->header.len};
 	const int fd = fuse_session_fd(session);
-	/* Reserve a number for a copy of fd. F_DUPFD gives false TSan races. */
+	/*
+	 * Reserve a descriptor number for a copy of fd. F_DUPFD would be
+	 * simpler, but makes ThreadSanitizer report false races.
+	 */
 	const int device = open("/", O_PATH | O_CLOEXEC);
 	int pipe_fds[2];
 	int rv = 0;

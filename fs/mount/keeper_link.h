@@ -18,8 +18,8 @@
 #include "store/base/err.h"
 
 /*
- * Each of these variables holds the number of the page's descriptor. Releases
- * without a keeper refuse to start with them.
+ * The names of two environment variables, each of which holds the number of the
+ * page's descriptor. Releases without a keeper refuse to start if one is set.
  */
 #define KEEPER_VARIABLE       "HUFFLERAFT_KEEPER"
 #define KEEPER_CHECK_VARIABLE "HUFFLERAFT_KEEPER_CHECK" /* See reload.h. */
@@ -44,37 +44,41 @@ struct keeper_page {
 	uint64_t node_id;
 	uint64_t device; /* As in struct mountpoint. The keeper reads it too. */
 	uint64_t covered;
-	uint32_t state_version; /* What a successor must be able to read. */
+	/* The saved state's version, which a successor must be able to read. */
+	uint32_t state_version;
 	uint32_t cluster_version;
 	uint32_t ports[2];     /* The ports that the daemon listens on, or 0. */
 	uint64_t init[64];     /* The kernel's INIT request. */
 	char fixed[16 * 1024]; /* The settings that a reload cannot change. */
 
 	/*
-	 * A robust mutex. The daemon's main thread holds it; the keeper tests
-	 * it.
+	 * A robust mutex that the daemon's main thread holds, so that the
+	 * keeper can test whether that thread is alive.
 	 */
 	pthread_mutex_t alive;
 
 	/* Release 0.5.0 neither sets nor reads the rest. */
 
 	/*
-	 * A check (reload.h) sets its process ID here. The running daemon notes
-	 * whether that process has used the mount.
+	 * The process that checks a reload (reload.h) stores its ID here. The
+	 * running daemon notes whether that process has used the mount.
 	 */
 	_Atomic uint32_t check_pid;
 	_Atomic uint32_t check_used_mount;
 
-	char name[64]; /* The node's, under the last daemon. */
+	char name[64]; /* The node's name under the last daemon. */
 
 	/* For the wait for a quorum after a reload. */
 	uint32_t knows_resumed; /* The keeper knows KEEPER_RESUMED. */
-	uint32_t lacked_quorum; /* Set by the old daemon. */
+	uint32_t lacked_quorum; /* The old daemon already had no quorum. */
 	uint32_t is_cut_off;    /* No quorum since a reload that failed. */
 
 	/* Release 0.6.0 neither sets nor reads the rest. */
 
-	/* Equals `epoch` for as long as no mount can be nested (nesting.h). */
+	/*
+	 * Equals `epoch` for as long as nothing can be mounted inside this
+	 * mount (fs/syscall/nesting.h).
+	 */
 	_Atomic uint64_t unnested_epoch;
 
 	/* Release 0.14.0 neither sets nor reads the rest. */
@@ -94,19 +98,28 @@ _Static_assert(sizeof(struct keeper_page) <= KEEPER_PAGE_BYTES,
 enum keeper_message_type {
 	/* From the daemon. */
 	KEEPER_MOUNTED = 1,  /* With the connection. */
-	KEEPER_ASK = 2,      /* For KEEPER_CHANNEL. */
+	KEEPER_ASK = 2,      /* Asks for a KEEPER_CHANNEL. */
 	KEEPER_PROGRESS = 3, /* The text says why the start is slow. */
 	KEEPER_READY = 4,
-	KEEPER_REFUSED = 5,  /* The reload fails; the text says why. */
-	KEEPER_PAUSED = 6,   /* With the channel, for the next program. */
-	KEEPER_STOPPING = 7, /* For good; no daemon is to follow. */
+	KEEPER_REFUSED = 5, /* The reload fails; the text says why. */
+	/* The daemon has paused for a reload, and passes its channel on. */
+	KEEPER_PAUSED = 6,
+	KEEPER_STOPPING = 7, /* The node stops; no daemon is to follow. */
 	KEEPER_FAILED = 8,   /* The text says why the daemon exits. */
 	/* From the keeper. */
 	KEEPER_CHANNEL = 9, /* With a channel, unless no mount is kept. */
 	KEEPER_RELOAD = 10,
 	/* From the daemon. The keeper of 0.5.0 ignores these. */
-	KEEPER_LOG = 11,     /* With the log or none; the text is its level. */
-	KEEPER_RESUMED = 12, /* It serves; KEEPER_READY awaits a quorum. */
+	/*
+	 * Passes the descriptor of the daemon's log, if any, and its level as
+	 * the text.
+	 */
+	KEEPER_LOG = 11,
+	/*
+	 * The new daemon serves; it sends KEEPER_READY after a wait for the
+	 * quorum.
+	 */
+	KEEPER_RESUMED = 12,
 };
 
 struct keeper_message {

@@ -152,8 +152,9 @@ static void fs_op_init(void *userdata, struct fuse_conn_info *conn)
 	conn->want |= conn->capable &
 		      (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_EXPORT_SUPPORT);
 	/*
-	 * READDIRPLUS is not implemented: its attributes could not be cached.
-	 * The kernel clears set-user-ID bits at chown and truncate.
+	 * Without HANDLE_KILLPRIV, the kernel itself clears set-user-ID bits at
+	 * chown and truncate. READDIRPLUS is not implemented, because its
+	 * attributes could not be cached.
 	 */
 	conn->want &=
 		~(unsigned)(FUSE_CAP_HANDLE_KILLPRIV |
@@ -242,7 +243,10 @@ static void count_reply(struct mount *mount, uint32_t opcode, int status)
 	op_stats_reply(&mount->fs.control.op_stats, key, status);
 }
 
-/* Returns true if it has answered with the delayed error of a LOOKUP. */
+/*
+ * Fails the request if an earlier LOOKUP of its system call has delayed an
+ * error (failed_walks.h). Returns true if it has done so.
+ */
 static bool end_failed_walk(struct mount *mount,
 			    const struct fuse_in_header *in)
 {
@@ -417,9 +421,10 @@ static void end_workers(struct mount *mount)
 }
 
 /*
- * Closes the connection, even if a detached mount lives on. libfuse would
- * unmount the path again, and so perhaps the mount below ours, unless its
- * descriptor reports POLLERR. A pipe without a reader does, so one replaces it.
+ * Closes the connection, even if a detached mount lives on.
+ * fuse_session_unmount() would unmount the path again, and so perhaps the mount
+ * below ours, unless its descriptor reports POLLERR. So the descriptor is first
+ * replaced by a pipe without a reader, which reports that.
  */
 static void disconnect(struct mount *mount)
 {
@@ -454,7 +459,8 @@ void mount_stop(struct mount *mount)
 	ended = mount->workers_n > 0 && mount->running == 0;
 	mutex_unlock(&mount->lock);
 	requests_shutdown(&mount->fs.requests);
-	inotify_stop(mount->fs.inotify); /* Its helper keeps the mount busy. */
+	/* Stop inotify before the unmount: its helper keeps the mount busy. */
+	inotify_stop(mount->fs.inotify);
 	if (!ended && !is_disconnected(mount)) {
 		mountpoint_unmount(mount->mountpoint, false);
 	}
@@ -500,9 +506,9 @@ static void on_wake_signal(int signal_number)
 }
 
 /*
- * Ends the workers between two requests. Cancelling them, or ending the
- * session, could drop a request that was just read. The signal ends a read(2),
- * and is repeated in case it comes too early.
+ * Ends the workers between two requests. A signal interrupts their read(2), and
+ * is repeated in case it comes too early. Cancelling the threads, or ending the
+ * session, could drop a request that was just read.
  */
 static void pause_workers(struct mount *mount)
 {
@@ -545,10 +551,11 @@ static bool try_pause(struct mount *mount, unsigned limit_ms)
 }
 
 /*
- * A request in flight may depend on one that is not read yet: a lookup waits
- * for a new file's first write, and a lock for the helper of -o cache. So the
- * mount serves for a moment between attempts. After about three seconds, the
- * remaining waits are made to fail as they do at a stop.
+ * Pauses the mount for a reload, in several attempts. Between them the mount
+ * serves for a moment, because a request in flight may depend on one that is
+ * not read yet: a lookup waits for a new file's first write, and a lock for the
+ * helper of -o cache. After about three seconds, the remaining waits are made
+ * to fail as they do at a stop.
  */
 static int pause_serving(struct mount *mount)
 {
@@ -577,7 +584,8 @@ int mount_save(struct mount *mount, int fd)
 	mutex_lock(&mount->lock);
 	mount->unmounting = true;
 	mutex_unlock(&mount->lock);
-	inotify_stop(mount->fs.inotify); /* Its helper needs the workers. */
+	/* Stop inotify while the workers run, because its helper needs them. */
+	inotify_stop(mount->fs.inotify);
 	rv = pause_serving(mount);
 	if (rv != 0) {
 		return rv;
@@ -587,7 +595,10 @@ int mount_save(struct mount *mount, int fd)
 	return resume_save(&mount->fs, fd);
 }
 
-/* Opens the ledger. A new mount empties it: the kernel has forgotten all. */
+/*
+ * Opens the ledger, the record of what the kernel was given (resume.h). A new
+ * mount empties it first, because the kernel knows nothing of the old one.
+ */
 static int open_ledger(struct mount *mount)
 {
 	const struct mountpoint *mp = mount->mountpoint;
@@ -603,14 +614,16 @@ static int open_ledger(struct mount *mount)
 }
 
 /*
- * Returns true if the file system is still in use. The kernel knows the root
- * inode for as long as any mount or open file uses the file system, even after
- * an abort. An unmount ends that before it ends the connection. Source:
- * fuse_kill_sb_anon() in Linux.
+ * Returns true if the file system is still in use after its connection has
+ * ended. The test is whether the kernel still knows the root inode. It does so
+ * for as long as any mount or open file uses the file system, even after an
+ * abort, whereas an unmount drops the root before it ends the connection.
+ * Source: fuse_kill_sb_anon() in Linux.
  *
- * Linux 7.3 refuses the notification that tests this. The connection's files in
- * fusectl last only a moment longer than the root inode. Without fusectl, a
- * lock counts as a use, although an unmount may have dropped its RELEASE.
+ * Linux 7.3 refuses the notification that tests this. The fallback is the
+ * connection's directory in fusectl, whose files last only a moment longer than
+ * the root inode. Without fusectl, the mount table decides, and a held lock
+ * also counts as a use, although an unmount may have dropped its RELEASE.
  */
 static bool is_in_use(struct mount *mount)
 {
@@ -639,7 +652,10 @@ bool mount_was_aborted(struct mount *mount)
 				    ? UNMOUNT_LOCKED_WAIT_MS
 				    : UNMOUNT_WAIT_MS;
 
-	/* umount -f aborts first, and then detaches a mount that is idle. */
+	/*
+	 * Wait a while, because umount -f aborts the connection first, and only
+	 * then detaches a mount that is idle.
+	 */
 	for (int ms = 0; is_in_use(mount); ms += UNMOUNT_POLL_MS) {
 		if (ms >= wait_ms) {
 			return true;
@@ -733,7 +749,10 @@ static int mount_session(struct mount *mount, struct err *err)
 	return 0;
 }
 
-/* The kernel sends INIT only once, so the keeper's page has a copy. */
+/*
+ * Answers the kernel's INIT. The kernel sends it only once, so a later daemon
+ * replays the copy in the keeper's page.
+ */
 static int start_session(struct mount *mount)
 {
 	const struct keeper_link *keeper = mount->mountpoint->keeper;
@@ -780,8 +799,8 @@ static int start_serving(struct mount *mount)
 	}
 	if (rv == 0) {
 		/*
-		 * Start inotify first: the invalidator uses it at once, for
-		 * the names in the ledger.
+		 * Start inotify before the invalidator, which calls into it at
+		 * once for the cached names that were restored.
 		 */
 		rv = start_inotify(mount);
 	}
@@ -815,7 +834,7 @@ static int start_serving(struct mount *mount)
 int mount_start(struct mount *mount, struct node *node,
 		struct mountpoint *mountpoint, struct err *err)
 {
-	/* Do not check a kept mount: no daemon would answer. */
+	/* Do not check a mount that the keeper holds: nobody serves it yet. */
 	int rv = mountpoint->is_resumed
 			 ? 0
 			 : mountpoint_check(mount->fs.options->mountpoint, err);

@@ -41,9 +41,10 @@ void mount_granted(struct mount *mount, uint64_t session, uint64_t seq);
 void mount_changed(struct mount *mount, const struct store_change *change);
 
 /*
- * Must precede node_open(). `epoch` counts the daemons of this keeper, and is 0
- * without one. `fd` has the output of mount_save(), or is -1 unless this is a
- * reload. Errors: `err` is filled.
+ * Reads the state that the previous daemon saved. Must precede node_open().
+ * `epoch` counts the daemons of this keeper, and is 0 without one. `fd` has the
+ * output of mount_save(), or is -1 unless this is a reload. Errors: `err` is
+ * filled.
  */
 int mount_restore(struct mount *mount, uint64_t epoch, int fd, struct err *err);
 
@@ -61,16 +62,16 @@ int mount_save(struct mount *mount, int fd);
 int mount_channel(struct mount *mount);
 
 /*
- * Call it after the connection has ended. Returns true if the file system is
- * still mounted or open anywhere, which means that the connection was aborted.
- * May wait for a second.
+ * Call it after the FUSE connection has ended. Returns true if the connection
+ * was aborted rather than unmounted, which shows in the file system still being
+ * mounted or open somewhere. May wait for a second.
  */
 bool mount_was_aborted(struct mount *mount);
 
 /*
  * Mounts on options->mountpoint, replacing a dead daemon's mount, and serves
- * `node`. Returns once the kernel's INIT has arrived. A resumed mount point is
- * served as it is.
+ * `node`. Returns once the kernel's INIT has arrived. A mount that was taken
+ * over from the keeper is served as it is.
  * Errors: `err` is filled, with ERR_EXIT_USAGE if the mount point is missing or
  * not a directory, and ERR_EXIT_IN_USE if it is a live huffleraft mount.
  */

@@ -180,9 +180,10 @@ void mountpoint_remove_covered(const struct mountpoint *mp)
 }
 
 /*
- * Closes the channel, unless libfuse has. The process's exit would not close it
- * while any thread is blocked on a disk. /dev/null takes its place, so that the
- * descriptor's number is not reused.
+ * Closes this daemon's descriptor of /dev/fuse (keeper_link.h), unless libfuse
+ * has. The process's exit would not close it while any thread is blocked on a
+ * disk. /dev/null takes its place, so that the descriptor's number is not
+ * reused.
  */
 static void close_channel(const struct mountpoint *mp)
 {
@@ -209,7 +210,10 @@ void mountpoint_unmount(const struct mountpoint *mp, bool force)
 	mountpoint_remove_covered(mp);
 }
 
-/* Containers lack the usual mount of fusectl, but root can make its own. */
+/*
+ * Opens the root of fusectl. Containers lack its usual mount, so this first
+ * tries to make one of its own, which root may do.
+ */
 static int open_connections(void)
 {
 	const int fs_fd = fsopen("fusectl", FSOPEN_CLOEXEC);
@@ -680,14 +684,20 @@ static int mount_anew(struct mountpoint *mp, struct fuse_session *session,
 		mp->must_stay = dead != 0;
 	}
 	if (below != NULL) {
-		/* Read it last, to include files written until the mount. */
+		/*
+		 * Read the hidden directory only now, to include the files that
+		 * were written until the mount covered it.
+		 */
 		warn_of_hidden_files(mp, below);
 		(void)closedir(below);
 	}
 	return rv;
 }
 
-/* Gives the connection to the keeper, and puts a channel in its place. */
+/*
+ * Gives the mounted /dev/fuse to the keeper, and continues on a clone of it,
+ * the "channel" (keeper_link.h).
+ */
 static int give_to_keeper(const struct mountpoint *mp)
 {
 	const int fuse_fd = mp->channel_fd;

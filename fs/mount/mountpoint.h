@@ -29,7 +29,10 @@ struct mountpoint {
 	int channel_fd;  /* With a keeper: see keeper_link.h. */
 	dev_t device;    /* Device of this daemon's mount; 0: not mounted. */
 	dev_t covered;   /* Device of a dead mount left below it; 0: none. */
-	/* Leave a dead mount: this start can still fail, or one follows. */
+	/*
+	 * Leave a dead mount instead of unmounting, because this start can
+	 * still fail, or another start follows.
+	 */
 	bool must_stay;
 };
 

@@ -13,7 +13,10 @@
 #include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
 
-/* Each daemon has this many bits for its IDs. The rest are its epoch. */
+/*
+ * The low EPOCH_SHIFT bits of an ID are a counter. The rest hold the epoch
+ * (resume.h), so that no two daemons assign the same ID.
+ */
 enum { EPOCH_SHIFT = 40, EPOCH_MAX = (1 << 20) - 1 };
 
 /* ---- The node ------------------------------------------------------- */
@@ -54,8 +57,10 @@ static void read_node(struct fs *fs, struct ledger *state,
 			};
 			m->quorum_lost_ms = r.node.quorum_lost_ms;
 			/*
-			 * The ID is not saved. Use the lowest, so that any
-			 * proposal that is applied later ends the doubt.
+			 * The ID of the proposal whose outcome is unknown is
+			 * not saved. Use the lowest, so that any proposal that
+			 * is applied later ends the doubt (is_unreported() in
+			 * fs/inotify/inotify.c).
 			 */
 			fs->requests.unknown_id =
 				r.node.had_unknown_outcome != 0 ? 1 : 0;
@@ -119,8 +124,8 @@ void resume_fini(struct resume *resume)
 }
 
 /*
- * Wakes a poller, which then asks again. This bypasses libfuse, which can
- * notify only for a POLL that it has seen.
+ * Wakes a program that polls .watch, so that it asks again. This bypasses
+ * libfuse, which can notify only for a POLL that it has seen itself.
  */
 static void wake_poller(struct fuse_session *session, uint64_t poll_handle)
 {

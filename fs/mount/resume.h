@@ -1,6 +1,7 @@
 /*
- * Carries the state of fs/ over to the next daemon of a kept mount. This list
- * accounts for all of it, and must name every new field or module.
+ * Carries the state of fs/ over to the next daemon, when a keeper holds the
+ * mount. The lists below account for all of that state, and must name every new
+ * field or module.
  *
  * The ledger (fs/saved/ledger.h) records what the kernel was given. These
  * modules update it as they run, so that it also survives a crash:
@@ -14,7 +15,8 @@
  *   inotify.h         the last revision replayed, and what may be watched
  *   .watch            the kernel's poll handles; the pollers are woken
  *
- * The saved state is written for a reload, once only waits are in flight:
+ * The saved state is written for a reload, once the only requests in flight are
+ * those that wait for a lock or an event:
  *
  *   struct node_memory   the session, and which orphans have expired
  *   handle.h             provisional files, aliases, handles and lock owners
@@ -41,6 +43,8 @@
  *                        open_order.h, the calls of failed_walks.h
  *   reports              .error, the metrics, the warnings that are given once
  *
+ * The "epoch" is the number of daemons that the keeper has run so far.
+ *
  * Prefer rebuilding new state to saving it, because later releases must read
  * every saved field. To save it, append a field or a kind in fs/saved/record.h,
  * restore it in resume.c, and add a case to
@@ -56,7 +60,7 @@
 struct resume {
 	struct ledger *state; /* NULL except during a reload. */
 	struct node_memory memory;
-	atomic_bool is_pending; /* The open files are not known yet. */
+	atomic_bool is_pending; /* The saved open files are not restored yet. */
 };
 
 /*

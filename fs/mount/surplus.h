@@ -38,7 +38,8 @@ void surplus_receive_begin(struct surplus *surplus);
 void surplus_receive_end(struct surplus *surplus);
 
 /*
- * Notes the caller of a request. `tid` 0 shortens the run: it stands for the
+ * Notes the caller of a request, and so extends or restarts the run of requests
+ * from one thread. `tid` 0 only shortens the run by one: it stands for the
  * kernel's own few requests, but also for all threads outside the daemon's PID
  * namespace.
  */

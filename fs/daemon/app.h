@@ -27,16 +27,19 @@ struct app {
 	struct http http;
 	struct proposal root_chown;
 	uint64_t started_ms;
-	uint64_t next_report_ms; /* Of a slow start. */
+	uint64_t next_report_ms; /* When a slow start is next reported. */
 	/* The opener's result. */
 	int open_status;
 	struct err open_err;
 	int signal_fd;
 	int wake_fd; /* An eventfd; callbacks use it to wake the main thread. */
 	bool is_mounted;
-	bool is_reloaded;          /* It continues from a saved state. */
-	bool was_aborted;          /* See mount_was_aborted(). */
-	atomic_bool was_unmounted; /* Or aborted; not by the daemon. */
+	bool is_reloaded; /* It continues from a saved state. */
+	bool was_aborted; /* See mount_was_aborted(). */
+	/*
+	 * Something other than the daemon has unmounted or aborted the mount.
+	 */
+	atomic_bool was_unmounted;
 	atomic_bool was_removed;
 	atomic_bool began_serving;
 
@@ -72,15 +75,16 @@ bool app_get_fault(struct app *a, struct err *out);
  *
  * SIGINT and SIGHUP stay ignored if the shell or nohup(1) ignored them. In the
  * background there is no terminal to lose, so SIGHUP is always ignored. With a
- * keeper it means a reload, and stays blocked here.
+ * keeper, SIGHUP asks the keeper for a reload, and stays blocked in the daemon.
  */
 int app_open_signals(struct app *a, struct err *err);
 
 /*
  * Logs and returns a pending termination signal. Returns 0 if there is none.
  *
- * The units send SIGINT for a restart. The mount then stays, dead, until the
- * next daemon replaces it, so that no program sees an empty directory.
+ * The systemd units send SIGINT for a restart. The daemon then leaves a dead
+ * mount, on which calls fail, until the next daemon replaces it. No program
+ * thus sees an empty directory.
  */
 int app_next_signal(struct app *a);
 
@@ -90,8 +94,9 @@ int app_next_signal(struct app *a);
 int app_start(struct app *a, struct err *err);
 
 /*
- * Gives the root directory to the daemon's user once the node serves. With
- * --bootstrap-expect, the cluster does not exist yet at the start.
+ * With --bootstrap-expect, gives the root directory to the daemon's user once
+ * the node serves. app_start() cannot do that, because the cluster does not
+ * exist yet at the start.
  */
 void app_chown_root_once_serving(struct app *a);
 
@@ -100,9 +105,9 @@ void app_chown_root_once_serving(struct app *a);
 void app_stop(struct app *a);
 
 /*
- * Exits after a node failure or an abort, without unmounting. A failed node
- * fails all pending requests; mount_drain() lets their replies reach the
- * kernel.
+ * Exits without unmounting, after the node has failed or the FUSE connection
+ * was aborted. A failed node fails all pending requests, so this first waits
+ * briefly for their replies to reach the kernel.
  */
 void app_exit_after_fault(struct app *a);
 

@@ -13,7 +13,10 @@
 #include "cluster/net/address.h"
 #include "cluster/net/listen_address.h"
 
-/* Returns whether the node is a member that is known at this host. */
+/*
+ * Returns true if the data directory is a member's, and has the address of
+ * --advertise saved, whose host is also that of `address`.
+ */
 static bool is_saved_host(const struct options *o, const char *address)
 {
 	const size_t len = (size_t)(strrchr(address, ':') - address) + 1;
@@ -87,7 +90,10 @@ static int check_writable(const char *path, unsigned missing)
 	return 0;
 }
 
-/* Accepts a missing mount point if the units could create it, as root. */
+/*
+ * Accepts a missing mount point if the systemd units could create it. They run
+ * as root, so -EACCES is no error.
+ */
 static int check_mountpoint(const char *path, struct err *err)
 {
 	/* Unlike access(2), this does not wait for a running node. */

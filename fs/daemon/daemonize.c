@@ -77,7 +77,10 @@ void daemonize_prepare(struct daemon *daemon)
 	(void)signal(SIGPIPE, SIG_IGN);
 	/* A write beyond RLIMIT_FSIZE then fails with EFBIG. */
 	(void)signal(SIGXFSZ, SIG_IGN);
-	/* If it were ignored, a dead child's ID could be reused unnoticed. */
+	/*
+	 * If SIGCHLD were ignored, the kernel would reap children itself, and a
+	 * dead child's ID could be reused unnoticed.
+	 */
 	(void)signal(SIGCHLD, SIG_DFL);
 	raise_descriptor_limit();
 }

@@ -58,7 +58,10 @@ static struct http_answer answer_status(struct http *http, struct node *node,
 						   http->control->crash_s)};
 }
 
-/* Fails with the keywords of the problems that have at least that impact. */
+/*
+ * Answers a health probe: "ok", or 503 with the keywords of the problems that
+ * have at least the given impact.
+ */
 static struct http_answer answer_probe(struct http *http, struct node *node,
 				       enum problem_impact impact)
 {
@@ -83,7 +86,9 @@ static struct http_answer answer_probe(struct http *http, struct node *node,
 
 static struct http_answer answer_livez(struct http *http, struct node *node)
 {
-	/* A shutdown has its own watchdog. */
+	/*
+	 * Report a stopping daemon as live: its own watchdog limits the stop.
+	 */
 	return node == NULL || atomic_load(&http->phase) == HTTP_STOPPING
 		       ? plain(MHD_HTTP_OK, "ok\n")
 		       : answer_probe(http, node, PROBLEM_RESTART);
@@ -155,7 +160,10 @@ int http_open(struct http *http, const struct options *o,
 	rv = listen_address_resolve(address, &resolved, err);
 	if (rv != 0) {
 		if (is_member(o)) {
-			/* The name may resolve when a supervisor retries. */
+			/*
+			 * Report no usage error, so that a supervisor retries:
+			 * the name may resolve later.
+			 */
 			err->exit_status = ERR_EXIT_FAILURE;
 		}
 		return rv;

@@ -1,7 +1,8 @@
 /*
  * Runs libmicrohttpd on a thread of its own; see http_server.h. The library's
- * timeout restarts with every byte, so the deadlines are kept here. shutdown(2)
- * makes the library see the end of a connection and close it.
+ * timeout restarts with every byte, so this file keeps its own deadlines. At a
+ * deadline it calls shutdown(2), which makes the library see the end of the
+ * connection and close it.
  */
 #include "fs/daemon/http_server.h"
 
@@ -39,7 +40,10 @@ static void forget_client(struct http_server *server, int fd)
 	server->clients_n = kept;
 }
 
-/* The library reports the end of a connection before it closes the socket. */
+/*
+ * Tracks the open connections. The library reports the end of one before it
+ * closes the socket, so no listed descriptor has been reused.
+ */
 static void connection_cb(void *ctx, struct MHD_Connection *connection,
 			  void **connection_ctx,
 			  enum MHD_ConnectionNotificationCode code)
@@ -159,7 +163,10 @@ int http_server_open(struct http_server *server,
 		(size_t)CONNECTION_BYTES_MAX, MHD_OPTION_NOTIFY_CONNECTION,
 		connection_cb, server, MHD_OPTION_END);
 	if (server->daemon == NULL) {
-		/* The library may have closed `fd`, and the process exits. */
+		/*
+		 * Leave `fd` alone: the library may have closed it, and the
+		 * process is about to exit.
+		 */
 		return -EAGAIN;
 	}
 	rv = thread_start(&server->thread, "http", serve, server);

@@ -32,7 +32,7 @@ struct http_server {
 	pthread_t thread;
 	_Atomic bool stopping;
 
-	/* Owned by the thread. Oldest first; those shut down are removed. */
+	/* Oldest first, without those shut down. Only the thread uses it. */
 	struct http_client {
 		int fd;
 		uint64_t accepted_ms;

@@ -6,12 +6,14 @@
  *   start.
  * - Nobody asked the daemon to stop, and its exit status names no permanent
  *   error.
- * - No program held a lock. Such a program cannot be told of the loss, so its
- *   service has to be restarted along with ours.
+ * - No program held a lock. Such a program cannot be told that its lock is
+ *   lost, so its service has to be restarted along with ours.
  * - The daemon is not in a crash loop.
  *
- * Calls wait for the next daemon, some of them unkillably. After the request
- * timeout the keeper ends the connection, which fails them with ENOTCONN.
+ * While no daemon runs, calls on the mount wait for the next one, some of them
+ * unkillably. After the request timeout the keeper ends the FUSE connection,
+ * which fails them with ENOTCONN. keeper_link.h explains "connection" and
+ * "channel".
  */
 #include "fs/daemon/keeper.h"
 
@@ -48,9 +50,11 @@ enum {
 enum phase {
 	PHASE_STARTING,
 	PHASE_SERVING,
-	PHASE_ASKED,    /* The daemon checks a reload, and saves its state. */
-	PHASE_RESUMING, /* It starts, and has the saved state or a channel. */
-	PHASE_RESUMED,  /* It serves, and the reload waits for a quorum. */
+	PHASE_ASKED, /* The daemon checks a reload, and saves its state. */
+	/* The new daemon is starting, with the saved state or a channel. */
+	PHASE_RESUMING,
+	/* The new daemon serves, and the reload waits for a quorum. */
+	PHASE_RESUMED,
 };
 
 struct keeper {
@@ -110,9 +114,10 @@ static void release_mount(struct keeper *k)
 }
 
 /*
- * Returns true unless the daemon's main thread has ended. No SIGCHLD reports
- * that while another thread is blocked in the kernel: on a disk, or on a page
- * that only this daemon could have supplied (page_cache.h).
+ * Returns true unless the daemon's main thread has ended. SIGCHLD is not
+ * enough, because it is not sent while another thread is blocked in the kernel:
+ * on a disk, or on a page that only this daemon could have supplied
+ * (page_cache.h).
  */
 static bool daemon_is_alive(struct keeper *k)
 {
@@ -181,7 +186,10 @@ static void send_channel(struct keeper *k)
 
 /* ---- Requests for a reload -------------------------------------------- */
 
-/* If another process has taken the socket's name, SIGHUP still reloads. */
+/*
+ * Listens for huffctl's requests for a reload. If another process has taken the
+ * socket's name, this only warns, because SIGHUP still reloads.
+ */
 static void listen_for_clients(struct keeper *k)
 {
 	struct sockaddr_un address;
@@ -211,8 +219,9 @@ static void answer_client(struct keeper *k, int exit_status, const char *text)
 }
 
 /*
- * A client with process ID 0 is in a PID namespace that we cannot see. It is
- * refused, because the ID in the socket's name means another keeper there.
+ * Accepts a request for a reload from root or the daemon's user. A client with
+ * process ID 0 is in a PID namespace that we cannot see. It is refused, because
+ * in that namespace the ID in the socket's name means another keeper.
  */
 static void accept_client(struct keeper *k)
 {
@@ -232,7 +241,10 @@ static void accept_client(struct keeper *k)
 
 /* ---- The daemon ------------------------------------------------------- */
 
-/* The daemon inherits our blocked signals, so none is lost during its start. */
+/*
+ * Starts the daemon. It inherits our blocked signals, so no signal is lost
+ * during its start.
+ */
 static int spawn_daemon(struct keeper *k, int socket_fd)
 {
 	struct keeper_page *page = k->link.page;
@@ -308,7 +320,11 @@ static void handle_message(struct keeper *k, struct keeper_message *m)
 		}
 		break;
 	case KEEPER_REFUSED:
-		if (k->phase == PHASE_ASKED) { /* Else KEEPER_READY follows. */
+		if (k->phase == PHASE_ASKED) {
+			/*
+			 * In any other phase, a KEEPER_READY follows and
+			 * changes the phase.
+			 */
 			k->phase = PHASE_SERVING;
 		}
 		answer_client(k, ERR_EXIT_USAGE, m->text);
@@ -320,7 +336,8 @@ static void handle_message(struct keeper *k, struct keeper_message *m)
 		break;
 	case KEEPER_FAILED:
 		err_set(&k->failure, 0, "%s", m->text);
-		begin_wait(k); /* A hung disk can delay its exit. */
+		/* Start the timeout now: a hung disk can delay the exit. */
+		begin_wait(k);
 		break;
 	default:
 		break;
@@ -414,7 +431,7 @@ static void read_signals(struct keeper *k)
 			(void)kill(k->pid, (int)info.ssi_signo);
 		}
 	}
-	/* As a container's first process, we also inherit orphans. */
+	/* Reap all children: as a container's PID 1, we inherit others too. */
 	while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
 		if (pid == k->pid) {
 			daemon_ended(k, status);
@@ -422,7 +439,10 @@ static void read_signals(struct keeper *k)
 	}
 }
 
-/* Further requests for a reload wait until the daemon serves again. */
+/*
+ * Runs one round of the loop. A further request for a reload waits until the
+ * daemon serves again.
+ */
 static void run_once(struct keeper *k)
 {
 	const bool is_idle = k->phase == PHASE_SERVING && !k->is_stopping;

@@ -2,10 +2,10 @@
  * --keep-mount: a parent process that holds the mount while no daemon runs. It
  * starts the daemon again after a crash, and passes on requests for a reload.
  *
- * The keeper runs the program that it was started with for as long as the mount
- * lives. Whatever a later release may want to change therefore belongs in the
- * daemon (reload.h). The keeper never reads a request or touches the mount,
- * because no daemon may be there to answer.
+ * A reload does not replace the keeper: it runs the program that it was started
+ * with for as long as the mount lives. Whatever a later release may want to
+ * change therefore belongs in the daemon (reload.h). The keeper never reads a
+ * request or touches the mount, because no daemon may be there to answer.
  */
 #pragma once
 

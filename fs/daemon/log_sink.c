@@ -266,7 +266,7 @@ int log_sink_open(struct log_sink *out, const char *file, bool use_syslog,
 	return rv;
 }
 
-/* out_fd keeps its number, because the log thread may be writing to it. */
+/* Reuses the number of out_fd, because the log thread may be writing to it. */
 void log_sink_redirect(struct log_sink *sink, int fd)
 {
 	int copy;

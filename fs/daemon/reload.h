@@ -7,7 +7,8 @@
  *   saves its state, closes the node
  *   reload_exec() ----- execve(2) ----> reload_begin(), restores the state
  *
- * Only the process that saved the state has it, so a crash discards it.
+ * The saved state stays within one process, across its execve(2). A crash
+ * therefore discards it.
  *
  * Thread: main.
  */
@@ -30,13 +31,15 @@ const char *reload_program(void);
 int reload_attach(struct keeper_link *link, bool *is_check, struct err *err);
 
 /*
- * From now on, the keeper's death aborts the mount's connection before it kills
- * the daemon. A daemon that invalidates a page could otherwise not exit.
+ * From now on, if the keeper dies, the daemon aborts the mount's connection
+ * before it kills itself. Without the abort, a daemon that is invalidating a
+ * page could not exit.
  */
 void reload_guard_mount(const struct keeper_link *link);
 
 /*
- * Begins a new epoch, and records the settings for later daemons.
+ * Counts this daemon in the keeper's page (its "epoch"), and records the
+ * settings there for later daemons.
  * Errors: -EINVAL, with `err` filled, if this program and these settings cannot
  * follow the last daemon.
  */
@@ -62,8 +65,9 @@ void reload_note_quorum(const struct keeper_link *link, struct node *node);
 
 /*
  * Tells the keeper that the new daemon serves. Returns the clock_ms() by which
- * the node is to regain its quorum, or 0 if it had no quorum before, unless an
- * earlier reload caused that.
+ * the node must regain its quorum for the reload to succeed. Returns 0 if no
+ * quorum is required: the node already lacked one before this reload, and not
+ * because of an earlier reload.
  */
 uint64_t reload_resumed(const struct keeper_link *link, const struct options *o,
 			const struct node_memory *inherited);

@@ -55,8 +55,9 @@ static char *put_utf8(char *out, uint32_t c)
 }
 
 /*
- * Replaces *text by a UTF-8 string. Returns false for invalid UTF-16. iconv(3)
- * would need a module, which a static program cannot load.
+ * Converts *text from UTF-16 to a UTF-8 string. Returns false for invalid
+ * UTF-16. iconv(3) is not used, because it would need a module, which a static
+ * program cannot load.
  */
 static bool convert_utf16(char **text, size_t *len)
 {
@@ -127,7 +128,10 @@ static int read_line(struct reader *r, char *line)
 	}
 	*value++ = '\0';
 	key = parse_trim(line);
-	/* Refuse "==", ":=" and "=>", whose rest would pass as a valid path. */
+	/*
+	 * Refuse "==", ":=" and "=>". Their second character would otherwise
+	 * become part of the value, and pass as a valid path.
+	 */
 	if (strpbrk(key, " \t") != NULL || *value == '=' || *value == '>') {
 		return fail(r, "expected 'key = value'");
 	}

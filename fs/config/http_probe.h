@@ -1,6 +1,7 @@
 /*
- * Asks a daemon at its --metrics-listen address: for --check-ready, which is
- * the health check of a container, and for huffctl on a witness.
+ * Sends an HTTP request to a daemon's --metrics-listen address. This serves
+ * --check-ready, which is the health check of a container, and huffctl on a
+ * witness.
  *
  * Thread: main.
  */

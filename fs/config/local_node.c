@@ -1,4 +1,7 @@
-/* Mirrors the command lines in fs/systemd/meson.build; see local_node.h. */
+/*
+ * Implements local_node.h. It must match the units' options in
+ * fs/systemd/meson.build.
+ */
 #include "fs/config/local_node.h"
 
 #include <libgen.h>
@@ -17,7 +20,7 @@ void local_node_list(glob_t *out)
 	(void)glob(LOCAL_NODE_CONFIG_DIR "*" SUFFIX, 0, NULL, out);
 }
 
-/* Returns whether `config` is any path to the system's NAME.conf. */
+/* Returns true if `config` leads to /etc/huffleraft/NAME.conf; sets `name`. */
 static bool find_name(const char *config, char name[NAME_MAX + 1])
 {
 	const char *slash = strrchr(config, '/');

@@ -18,7 +18,8 @@
 struct local_node {
 	/* huffleraft.service, huffleraft@NAME.service or "". */
 	char unit[NAME_MAX + sizeof("huffleraft@.service")];
-	bool is_in_fstab; /* A line of fstab names the file; no unit. */
+	/* A line of fstab names the configuration file. `unit` is then "". */
+	bool is_in_fstab;
 	struct options options;
 };
 
@@ -26,16 +27,18 @@ struct local_node {
 void local_node_list(glob_t *out);
 
 /*
- * Reads the file `config`. The system's NAME.conf belongs to huffleraft@NAME,
- * unless it sets data-dir and that unit is neither enabled nor has a directory.
+ * Reads the file `config`, and finds the unit that runs it.
+ * /etc/huffleraft/NAME.conf belongs to huffleraft@NAME, unless the file sets
+ * data-dir and that unit is not enabled and has no data directory.
  * Errors: as options_read_file(), which also says what `out` then holds.
  */
 int local_node_read(const char *config, struct local_node *out,
 		    struct err *err);
 
 /*
- * These return true if the data directory or the mount point is known, and not
- * just a default that may belong to another node.
+ * These return true if the node's data directory or mount point is really
+ * known. They return false if it is only a default, which may belong to another
+ * node.
  */
 bool local_node_names_data(const struct local_node *node);
 bool local_node_names_mount(const struct local_node *node);

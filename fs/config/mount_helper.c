@@ -99,7 +99,10 @@ int mount_helper_enter_namespace(const struct mount_helper *helper,
 		path = proc_path;
 	}
 	fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-	/* setns() refuses a thread that shares its root directory. */
+	/*
+	 * setns() refuses a thread that shares its root directory with another,
+	 * so unshare that first.
+	 */
 	if (fd < 0 || unshare(CLONE_FS) != 0 || setns(fd, CLONE_NEWNS) != 0) {
 		rv = -errno;
 		err_set(err, ERR_EXIT_USAGE, "-N: %s: %s", path, strerror(-rv));

@@ -125,7 +125,10 @@ static int resolve_existing(const char *text, char real[PATH_MAX],
 	char prefix[PATH_MAX];
 	size_t len = strlen(text);
 
-	/* A trailing slash would cause a request to a file system there. */
+	/*
+	 * Strip trailing slashes, with which realpath(3) would send a request
+	 * to a file system that is mounted there.
+	 */
 	while (len > 1 && text[len - 1] == '/') {
 		len--;
 	}

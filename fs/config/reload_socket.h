@@ -16,8 +16,9 @@
 #include <sys/un.h>
 
 /*
- * The keeper reports every error of a running daemon as a refusal. A reason
- * that begins with this byte says that the daemon was replaced all the same.
+ * The keeper reports every error of a running daemon as a refusal of the
+ * reload. If the reason begins with this byte, the reload has failed, but the
+ * new daemon has replaced the old one all the same.
  */
 enum { RELOAD_MARK_REPLACED = 1 };
 

@@ -9,9 +9,10 @@
 #                     quorum, and "end" at the time limit.
 #   mirror-pull NAME  An rsync daemon serves that copy.
 #
-# A copy never changes, and is named SOURCE-REVISION-CENSUS-DIGEST, where SOURCE
-# identifies the cluster and the subtree. Mirrors are upgraded separately, so the
-# sessions and the names are released interfaces.
+# A copy never changes, and is named SOURCE-REVISION-CENSUS-DIGEST. SOURCE identifies
+# the cluster and the subtree, and CENSUS counts the copy's names and inodes. Mirrors
+# are upgraded separately from members, so a release must not change the sessions or the
+# names.
 
 # shellcheck disable=SC2015 # In "A && B || C", C handles the failure of either.
 set -u -o pipefail
@@ -61,7 +62,8 @@ need() {
 	done
 }
 
-# refuse_busybox PROGRAM...: its versions of these lack options that this script uses.
+# refuse_busybox PROGRAM...: exits if one of the programs is BusyBox's, whose versions
+# lack options that this script uses.
 refuse_busybox() {
 	local program busybox
 
@@ -77,7 +79,8 @@ census() {
 	find "$1" -printf '%i\n' | awk '!seen["i" $0]++ { n++ } END { print NR "_" n }'
 }
 
-# listing DIR: omits the times of directories, which a temporary file changes.
+# listing DIR: prints the names and attributes below DIR. It omits the times of
+# directories, which a temporary file changes.
 listing() {
 	find "$1" -type d -printf '%P//%m %U %G\0' \
 		-o -printf '%P//%m %U %G %y %s %T@  %l\0' | LC_ALL=C sort -z
@@ -107,8 +110,9 @@ read_revision() {
 		fail "the node is down or has no quorum; run 'huffctl doctor' there"
 }
 
-# Sets $mount, $relative and $source. As the working directory, the mount cannot be
-# replaced by a local directory or by another cluster.
+# Changes to the mount that holds the subtree, and sets $mount, $relative and $source.
+# While the mount is the working directory, neither a local directory nor another
+# cluster can take its place.
 enter_mount() {
 	mount='' relative=${subtree#/}/
 	while [ -n "$relative" ]; do
@@ -124,9 +128,10 @@ enter_mount() {
 	fail "$subtree is not in a mounted huffleraft"
 }
 
-# is_untouched_since REVISION: the log has all later events, and none can affect the
-# subtree. It escapes unusual characters, so only what precedes those is compared.
-# huffctl log would not do, because it hides temporary files.
+# is_untouched_since REVISION: succeeds if .ctl/events has all later events, and none of
+# them can affect the subtree. That file escapes unusual characters, so the subtree's
+# path is compared only up to the first of those. huffctl log would not do, because it
+# hides temporary files.
 is_untouched_since() {
 	awk -v since="$1" -v at="$revision" -v prefix="${relative%%[!A-Za-z0-9._/-]*}" '
 		{ sub(/.*\t/, ""); event = $7; path = $9 "/" }
@@ -163,7 +168,8 @@ survey() {
 		END { printf "%.0f %d", size, outside }'
 }
 
-# check_room KIB: the node may use the same disk, so leave it half of the space.
+# check_room KIB: fails if the copies would take more than half of the space, because
+# the node may use the same disk.
 check_room() {
 	local used free
 
@@ -172,7 +178,8 @@ check_room() {
 	((used + 2 * $1 <= free)) || fail "$CACHE needs $((used + 2 * $1)) KiB of free space"
 }
 
-# Sorts the records of a survey. An unchanged file has the same one at each revision.
+# Turns the records of survey() into a sorted index. It strips the revision from the
+# inode numbers, so that an unchanged file has the same record at each revision.
 make_index() {
 	local record
 
@@ -186,7 +193,7 @@ paths() {
 	sed -nzE "s/^[0-9]+ ($1) ([^ ]+ ){3}//p"
 }
 
-# sums DIR: prints the checksums of the regular files among the records.
+# sums DIR: prints the checksums of the regular files whose records are on its input.
 sums() {
 	paths 'f [0-9]+' | env -C "$1" xargs -0r sha256sum | sort
 }
@@ -212,7 +219,8 @@ copy_changes() {
 	} | sort >"$2/sums"
 }
 
-# Prints a listing with the number of each file's names. Other copies do not count.
+# Prints a listing with the number of each file's names in this copy. Its hard links in
+# other copies do not count.
 listing_with_links() {
 	{
 		find . -type d -printf '%P//%m %U %G\0' && find . ! -type d -printf 'i%i\n' |
@@ -222,8 +230,8 @@ listing_with_links() {
 	} | sort -z
 }
 
-# make_copy OLD: copies the subtree at $revision to tmp, with the help of the copy of
-# that name, if there is one. Prints the line for `latest`.
+# make_copy OLD: copies the subtree at $revision to $cache/tmp. Unchanged files are
+# linked from the copy named OLD, if that exists. Prints the line for `latest`.
 make_copy() (
 	old=$cache/copies/$1 new=$cache/tmp
 	enter_subtree
@@ -277,7 +285,8 @@ offer() {
 	remove_unused "$name"
 	[[ $name == "$source"-* && -d $cache/copies/$name ]] && ((matched <= revision)) ||
 		name='' matched=0
-	# An event names only a file's first link.
+	# Reuse the copy if no event has touched the subtree. An event names only a
+	# file's first link, so this is unsafe if a file has links outside the subtree.
 	if ((matched > 0 && matched < wanted && outside == 0)) && is_untouched_since "$matched"; then
 		matched=$revision
 	elif ((matched < wanted)); then
@@ -293,7 +302,8 @@ offer() {
 
 # ---- The member's sessions --------------------------------------------
 
-# Ends the session with its client, its quorum or its mount.
+# Sends empty lines to the mirror, and ends the session once the client, the quorum or
+# the mount is gone.
 send_heartbeats() {
 	trap 'kill $$ 2>/dev/null' EXIT
 	while sleep $((SILENCE_LIMIT / 4)) && read_revision && kill -0 $$ && echo; do
@@ -306,7 +316,9 @@ serve_offers() {
 
 	enter_mount
 	(send_heartbeats) 8<&- &
-	# One line at the start, and one for each burst. Messages may name other paths.
+	# Descriptor 4 gets a line at the start, and one for each burst of changes. The
+	# messages of huffctl go there too, and not to the mirror, because they may name
+	# other paths.
 	exec 4< <(exec "${BOUND[@]}" huffctl watch "$mount/$relative" \
 		-- sh -c 'echo >&2' 2>&1 >/dev/null </dev/null 8<&-)
 	while read -r -n 1 line && [ -z "$line" ]; do
@@ -335,8 +347,9 @@ session() {
 	fi
 }
 
-# sshd checks the key only once, and a client can open sessions at any later time.
-# So the age of the connection's process counts. A difference of start times depends
+# Prints the age of the ssh connection in seconds. The time limit applies to the
+# connection, because sshd checks the key only once, and a client can open sessions at
+# any later time. The age is a difference of two processes' start times, which depends
 # neither on the time of day nor on the uptime, which containers can fake.
 connection_age() {
 	local pid=$PPID parent program starts
@@ -354,7 +367,8 @@ connection_age() {
 	refuse "serve must run under OpenSSH's sshd"
 }
 
-# The last session removes the copies, and the first what a crash has left.
+# Removes the copies if no other session runs. The last session thus cleans up, and the
+# first removes what a crash has left.
 clear_if_alone() {
 	! flock -n 8 || rm -rf "$cache/latest" "$cache/copies" "$cache/tmp"
 }
@@ -379,7 +393,8 @@ serve() {
 	cache=$CACHE/$(digest <<<"$1") || exit
 	[ -d "$cache" ] || mkdir -p "$cache"
 	exec 8<"$cache" || exit
-	# timeout(1) leads a process group.
+	# timeout(1) leads a process group, so the kill below also ends the session's
+	# children.
 	timeout -k 1 $((CONNECTION_LIMIT - age)) "$0" --session "$1" "${cache##*/}" "$name" <&0 &
 	wait $! 2>/dev/null
 	status=$?
@@ -438,11 +453,12 @@ is_unshared() {
 	[ -z "$(find "$1" -type d '(' ! -uid "$EUID" -o -perm /022 ')' -print -quit)" ]
 }
 
-# Readers may still be inside a recent copy, and the service inside the applied one.
+# Removes old copies. It keeps the recent ones, in which readers may still be, and the
+# one that `applied` names, which the service may still use.
 remove_old() {
 	local copy
 
-	# A failed transfer leaves a basis, and so does release 0.14.0.
+	# Remove a basis that a failed transfer, or release 0.14.0, has left behind.
 	if [[ -n $current && -d $STORE/basis ]] && is_unshared current/; then
 		rm -rf "$STORE/basis"
 	fi
@@ -457,10 +473,11 @@ remove_old() {
 	done
 }
 
-# renew_basis COPY WORK: rsync follows links below --link-dest, so it must not get a copy
-# that has any, or that other users can change. WORK is the path from COPY to $work.
+# renew_basis COPY WORK: rebuilds $STORE/basis from the regular files of COPY. rsync
+# follows symbolic links below --link-dest, so it must not get a copy that has any, or
+# that other users can change. WORK is the path from COPY to $work.
 renew_basis() {
-	# With -l, the cp of uutils creates no parents.
+	# Create the directories first: with -l, the cp of uutils creates no parents.
 	rm -rf "$work/basis" && mkdir -m 700 "$work/basis" &&
 		env -C "$1" find . -type d -exec env -C "$2/basis" mkdir -p {} + 2>/dev/null &&
 		env -C "$1" find . -type f -exec cp -l --parents -t "$2/basis" {} + 2>/dev/null &&
@@ -477,7 +494,8 @@ switch_to() {
 	else
 		renew_basis "$work/new" ..
 	fi
-	# uutils' "mv -T" refuses to replace a link to a directory.
+	# The last mv has no -T, with which uutils refuses to replace a link to a
+	# directory.
 	copy=$1.$(listing "$work/new" | digest).$RANDOM && mv -T "$work/new" "$STORE/$copy" &&
 		ln -s "$STORE/$copy" "$work/current" && sync -f . && mv -f "$work/current" . || return
 	current=$copy is_due=true recent=("$copy" "${recent[@]}")
@@ -515,14 +533,16 @@ give_up() {
 	return 1
 }
 
-# transfer NAME [OPTION]: the destination is empty, so rsync changes no linked file.
+# transfer NAME [OPTION]: fetches that copy into $work/new. The directory is emptied
+# first, so rsync changes no file that is linked into another copy.
 transfer() {
 	local modes=Fug-s
 
 	((EUID == 0)) || modes+=,u+r,Du+wx # To compare and to remove the copy.
 	rm -rf "$work/new" && mkdir "$work/new" || return
-	# rsync appends its host and its path to the ssh command, which gives the request.
-	# It would enter any destination but "." by its absolute path.
+	# rsync appends its host and its path to the ssh command, which makes the
+	# request "mirror-pull NAME". The destination is ".", because rsync would enter
+	# any other by its absolute path.
 	"${BOUND[@]}" env -C "$work/new" rsync -rlptgoH --specials --numeric-ids --checksum \
 		--chmod "$modes" --timeout "$ANSWER_LIMIT" --no-motd "${@:2}" \
 		-e "${ssh[*]} -S ../ssh$$ -o ControlMaster=no $host" \
@@ -530,7 +550,7 @@ transfer() {
 	wait $!
 }
 
-# is_complete NAME
+# is_complete NAME: succeeds if $work/new has as many names and inodes as NAME says.
 is_complete() {
 	[[ $1 == *-"$(census "$work/new")"-* ]]
 }
@@ -541,9 +561,12 @@ pull() {
 		renew_basis current ../work
 	fi
 	if [ -d "$STORE/basis" ]; then
-		# Descriptor 9 is $STORE. rsync 3.4.3 and its backports cannot read below "..".
+		# Reach the basis through descriptor 9, which is $STORE, because rsync
+		# 3.4.3 and its backports cannot read below "..".
 		transfer "$1" --link-dest /proc/self/fd/9/basis || return
-		# That keeps equal files linked, even if they no longer are in the subtree.
+		# --link-dest keeps equal files linked to each other, even if they no
+		# longer are in the subtree. The counts then differ, so fetch again
+		# without it.
 		! is_complete "$1" || return 0
 	fi
 	transfer "$1" && is_complete "$1"
@@ -565,7 +588,9 @@ warn_of_links() {
 	reported=${outside[*]}
 }
 
-# all_hosts_serve SOURCE: a list that mixes clusters must not make the copy alternate.
+# all_hosts_serve SOURCE: succeeds if every host has offered this source. Only then does
+# the mirror switch to it, so that a list that mixes clusters cannot make the copy
+# alternate.
 all_hosts_serve() {
 	local other
 
@@ -596,7 +621,8 @@ accept() {
 	warn_of_links
 }
 
-# Sets $answer. Once all hosts have failed, a slow one is better than none.
+# Asks the member for an offer, and sets $answer. After all hosts have failed, it
+# ignores ANSWER_LIMIT, because a slow host is better than none.
 ask() {
 	local start=$SECONDS
 
@@ -614,7 +640,8 @@ ask() {
 
 # Follows $host until that fails. Succeeds at the connection's time limit.
 take_offers() {
-	# The time of the question counts, because the answer may wait in a buffer.
+	# `confirmed` gets the time of the question, not of the answer, which may have
+	# waited in a buffer.
 	while : >"$work/asked" && ask; do
 		[ "$answer" != end ] || return 0
 		[[ $answer =~ ^$NAME_PATTERN$ ]] ||
@@ -672,7 +699,8 @@ follow() {
 			connect && take_offers || ((++failures))
 			disconnect
 		done
-		# sshd drops a crowd that connects at the same moment.
+		# Pause for a random time, because sshd drops clients if many connect at
+		# once.
 		sleep "$((RANDOM % (failures < RETRY_PAUSE ? failures + 1 : RETRY_PAUSE))).5" 9<&- &
 		wait $!
 	done

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Reloads nginx for a deployment, and fails if nginx refuses the configuration.
-# systemctl reports success either way, but only an accepted one gets new workers.
+# systemctl reports success either way, so this waits for a new worker process, which
+# only an accepted configuration gets.
 #
 # Usage: reload-nginx [ERROR_LOG]      Needs pgrep.
 
@@ -36,7 +37,8 @@ for round in $(seq 150); do
 		echo "nginx has stopped or restarted during the reload"
 		exit 1
 	fi
-	# nginx tries a port that is in use five times, and then logs another error.
+	# Ignore "Address already in use": nginx tries such a port five times, and then
+	# logs another error.
 	if new_errors | grep -qv 'Address already in use'; then
 		new_errors | tail -n 2
 		exit 1

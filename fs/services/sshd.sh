@@ -9,12 +9,13 @@ set -eu
 
 unit=${1:-ssh}
 systemctl restart "$unit"
-# The socket unit has its own ports.
+# Skip the check under the socket unit, which has its own ports.
 if systemctl is-active --quiet "${unit%.service}.socket"; then
 	exit 0
 fi
 
-# If another program has a port, sshd goes on with the others, or with IPv6 alone.
+# Check every port: if another program has one, sshd still starts, with the other ports
+# or with IPv6 alone.
 pid=$(systemctl show --value --property MainPID "$unit")
 settings=$(sshd -T)
 for port in $(echo "$settings" | sed -n 's/^listenaddress [0-9.]*:\([0-9]*\).*/\1/Ip'); do

@@ -1,14 +1,14 @@
 #!/bin/sh
 #
-# Pauses after a failure of the daemon. From systemd 257 on, a dependent unit can
-# cut RestartSec short, but not this pause.
+# Pauses after a failure of the daemon. RestartSec is not enough: from systemd 257 on, a
+# dependent unit can cut that delay short, but not this pause.
 #
 # Usage: pause UNIT
 #
-# Each retry starts the units that are wanted by the node, and they queue its next
-# start at once. The boot and Docker, which wait until no start is queued, would
-# then wait for ever. So the job of a failed retry is cancelled before the pause.
-# The retries go on. A first attempt keeps its job, so systemctl reports its failure.
+# Each retry starts the units that the node's unit wants, and they queue its next start
+# at once. The boot and Docker wait until no start is queued, and would then wait for
+# ever. So the job of a failed retry is cancelled before the pause, which does not stop
+# the retries. A first attempt keeps its job, so that systemctl reports its failure.
 
 set -eu
 

@@ -11,14 +11,15 @@
 set -eu
 
 # fs_at DIR [COLUMN]: prints the type and the source, or COLUMN, of each mount there.
-# The realpath of uutils waits for a mount that hangs. DIR is then taken as it is.
+# The realpath of uutils waits for a mount that hangs, so it has a timeout, after which
+# DIR is used unresolved.
 fs_at() {
 	findmnt --list --noheadings --nocanonicalize --output "FSTYPE,${2:-SOURCE}" \
 		--mountpoint "$(timeout -s KILL 2 realpath --canonicalize-missing -- "$1" || printf %s "$1")"
 }
 
-# A restart leaves a dead mount for the next daemon to replace. Removes it if
-# that daemon mounts elsewhere.
+# A restart leaves a dead mount for the next daemon to replace. This removes that mount
+# if the next daemon mounts elsewhere.
 remove_former() {
 	memo=$RUNTIME_DIRECTORY.mountpoint
 	former=$(cat -- "$memo" 2>/dev/null) || true
@@ -36,7 +37,8 @@ remove_former() {
 abort_abandoned() {
 	status=0
 	timeout -s KILL 2 stat -f -- "$dir" >/dev/null 2>&1 || status=$?
-	# The timeout of GNU reports the signal, and that of uutils only the timeout.
+	# After killing the command, GNU's timeout exits with 137, and that of uutils
+	# with 124.
 	[ "$status" = 137 ] || [ "$status" = 124 ] || return 0
 	fs_at "$dir" MAJ:MIN | while read -r type device; do
 		[ "$type" != fuse.huffleraft ] ||
@@ -56,8 +58,8 @@ case ${SERVICE_RESULT:-} in
 signal | timeout) abort_abandoned ;;
 esac
 
-# A mount of huffleraft, dead or alive, covers the directory already, and so does
-# the fallback below.
+# Do nothing if the directory is covered already: by a mount of huffleraft, dead or
+# alive, or by the tmpfs that this script mounts below.
 if fs_at "$dir" | grep -qE '^fuse\.huffleraft | huffleraft-guard$'; then
 	exit 0
 fi

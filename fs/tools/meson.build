@@ -1,5 +1,6 @@
-# huffctl and the scripts. A meson.build in ../huffctl would need the directory
-# build/fs/huffctl, but that is the program, which ../meson.build links.
+# Builds parts of huffctl, and installs the scripts. This file cannot be in ../huffctl:
+# it would need the directory build/fs/huffctl, which is the path of the program that
+# ../meson.build links.
 
 # A deployment finds these scripts by name, wherever huffleraft is installed.
 reload_dir = get_option('prefix') / get_option('libexecdir') / 'huffleraft' / 'reload'

@@ -1,6 +1,6 @@
 /*
- * Exports a data directory without modifying it. The log is applied to a clone
- * of the database in a private temporary directory.
+ * Exports a data directory without modifying it. The Raft log is applied to a
+ * clone of the database in a private temporary directory.
  *
  * The purpose is to get the files out, so corruption is reported but does not
  * end the export.
@@ -52,7 +52,10 @@ static int export_clone(void *ctx, const char *clone)
 	int rv = replay_open_clone(&store, datadir, clone,
 				   STORE_CLONE_TEMPORARY, &err);
 
-	/* Opening reads part of the history, so try again without that. */
+	/*
+	 * Opening the clone reads part of the history. If it finds corruption,
+	 * try again with a copy that lacks the history.
+	 */
 	if (rv == -EBADMSG && file_remove_tree(clone) == 0) {
 		rv = replay_open_salvaged(&store, datadir, clone, &err);
 	}

@@ -38,7 +38,7 @@ static void print_finding(void *ctx, const char *record, const char *problem)
 	(void)printf("%s: %s\n", record, problem);
 }
 
-/* Exit releases the directory's lock. */
+/* Opens the store, or exits. The process's exit unlocks the directory. */
 static struct store *load(const char *path, struct datadir *datadir)
 {
 	struct store *store;
@@ -209,7 +209,10 @@ static int verify_together(const struct parts *parts, struct err *err)
 	enum entry_type type;
 	uint64_t term;
 
-	/* The next start resets a log that is not aligned with a snapshot. */
+	/*
+	 * Skip a Raft log that does not yet continue from an installed
+	 * snapshot, because the next start resets it.
+	 */
 	if ((d->base_index == 0 || d->log_aligned) &&
 	    log_entry_info(parts->log, index, &term, &type) == 0 &&
 	    term != parts->applied_term) {

@@ -1,8 +1,8 @@
 /*
- * Creates the data directory of a node that has just installed a snapshot in
- * which it is the only voter. The daemon needs no special case for it: it
- * aligns the empty log with that snapshot, and replaces the placeholder address
- * as after any change of its address.
+ * Makes the data directory look like that of a node that has just installed a
+ * snapshot in which it is the only voter. The daemon thus needs no special
+ * case: it aligns the empty Raft log with that snapshot, and replaces the
+ * placeholder address as after any change of its address.
  */
 #include "fs/huffctl/offline/new_cluster.h"
 

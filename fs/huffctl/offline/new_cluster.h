@@ -7,14 +7,15 @@
 #include "cluster/disk/datadir.h"
 
 /*
- * Makes this process create files as the node's daemon would: sets the umask,
- * and makes root become the owner of the data directory `path`, if that exists.
+ * Makes this process create files as the node's daemon would. Sets the umask,
+ * and if run as root switches to the user who owns the data directory `path`,
+ * if that exists.
  */
 int new_cluster_act_as_owner(const char *path, struct err *err);
 
 /*
  * Gives the directory a new identity, with the closed database datadir->db as
- * its data. `command` and datadir->cluster_id become its origin.
+ * its data. Records `command` and datadir->cluster_id as its origin.
  *
  * The directory is marked as unfinished before anything but that database
  * changes. The call can be repeated after an error or a crash.

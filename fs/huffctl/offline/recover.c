@@ -61,7 +61,7 @@ static int verify_database(const struct datadir *datadir, struct err *err)
 	int rv;
 
 	if (access(datadir->db, F_OK) != 0) {
-		return 0; /* The log may still begin at entry 1. */
+		return 0; /* Go on: the Raft log may still begin at entry 1. */
 	}
 	rv = store_verify_open(&verify, datadir->db, err);
 	while (rv == 0 &&
@@ -73,9 +73,9 @@ static int verify_database(const struct datadir *datadir, struct err *err)
 }
 
 /*
- * Flushes the store. After a salvage it first drops the named points that the
- * log has added, because one may originally have been refused for having the
- * name of a point that is now lost.
+ * Flushes the store. If the history was lost in a salvage, first drops the
+ * named points that the replayed Raft log has added. One of them may originally
+ * have been refused, because a point that is now lost had its name.
  */
 static int save(struct store *store, bool is_salvaged, uint64_t *index,
 		struct err *err)
@@ -135,8 +135,9 @@ static int recover(struct datadir *datadir, struct err *err)
 		return new_cluster_create(datadir, DATADIR_ORIGIN_RECOVER, err);
 	}
 	/*
-	 * If an earlier recovery never started, the old members know only the
-	 * cluster before it.
+	 * If the cluster of an earlier recovery never started, keep the ID of
+	 * the cluster before it, which is the only one that the old members
+	 * know.
 	 */
 	if (strcmp(datadir->address, DATADIR_NO_ADDRESS) == 0 &&
 	    datadir->origin == DATADIR_ORIGIN_RECOVER) {

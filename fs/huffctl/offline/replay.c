@@ -17,7 +17,8 @@ static int open_copy(struct store **out, const char *dir, struct err *err)
 	const int rv = store_open(out, &config, err);
 
 	if (rv == 0) {
-		store_stop_waiting(*out); /* A full disk is an error here. */
+		/* Fail on a full disk, instead of waiting for space. */
+		store_stop_waiting(*out);
 	}
 	return rv;
 }
@@ -121,7 +122,10 @@ static int apply_log(struct store *store, const struct datadir *datadir,
 	    term == store_applied_term(store)) {
 		return apply_entries(store, datadir, log, err);
 	}
-	/* A snapshot has replaced this log, as in install_recover(). */
+	/*
+	 * The terms differ. That is no error if a snapshot has replaced this
+	 * Raft log; see install_recover().
+	 */
 	return datadir->base_index != 0 && !datadir->log_aligned
 		       ? 0
 		       : file_error(err, datadir->log, -EBADMSG);

@@ -15,7 +15,10 @@
 int replay_open_clone(struct store **out, const struct datadir *datadir,
 		      const char *dir, enum store_clone how, struct err *err);
 
-/* The same with a full copy that lacks the history; see store_salvage(). */
+/*
+ * Like replay_open_clone(), with a full copy that lacks the history; see
+ * store_salvage().
+ */
 int replay_open_salvaged(struct store **out, const struct datadir *datadir,
 			 const char *dir, struct err *err);
 

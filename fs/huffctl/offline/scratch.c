@@ -22,14 +22,14 @@ static void remove_at_end(const char *dir, int fd)
 	sigset_t all;
 	char byte;
 
-	/* Signals for huffctl's name or process group must not end it. */
+	/* Survive signals sent to huffctl's name or process group. */
 	(void)sigfillset(&all);
 	(void)sigprocmask(SIG_BLOCK, &all, NULL);
 	(void)setsid();
 	_exit(read(fd, &byte, 1) == 0 && file_remove_tree(dir) == 0 ? 0 : 1);
 }
 
-/* Returns the child's pid or a negative errno. Closing *fd makes it act. */
+/* Returns the child's pid or -errno. Closing *fd starts the removal. */
 static pid_t start_remover(const char *dir, int *fd)
 {
 	int fds[2];
@@ -63,7 +63,10 @@ static uint64_t room_in(const char *dir)
 	return bytes;
 }
 
-/* /tmp is often in memory, but /var may be the full disk of the node. */
+/*
+ * Without TMPDIR, picks the roomier place. /tmp is often in memory, but /var
+ * may be the node's full disk.
+ */
 static const char *choose_parent(void)
 {
 	const char *dir = getenv("TMPDIR");

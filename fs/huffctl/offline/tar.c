@@ -57,8 +57,8 @@ static int report_progress(struct tar *tar, uint64_t done)
 }
 
 /*
- * Writes the output. libarchive's own function would ignore a signal while a
- * pipe is full.
+ * Writes the output for libarchive, whose own function would ignore a signal
+ * while a pipe is full.
  */
 static la_ssize_t write_cb(struct archive *archive, void *ctx, const void *buf,
 			   size_t len)
@@ -106,7 +106,7 @@ static void warn_unreadable(struct tar *tar, const char *what)
 static void set_time(struct archive_entry *entry, int64_t ns,
 		     void (*set)(struct archive_entry *, time_t, long))
 {
-	/* libarchive writes a wrong fraction for a time before 1970. */
+	/* Drop the fraction before 1970, which libarchive writes wrongly. */
 	set(entry, (time_t)(ns / NS_PER_S), ns < 0 ? 0 : (long)(ns % NS_PER_S));
 }
 
@@ -152,7 +152,7 @@ static void extent_cb(void *ctx, uint64_t offset, uint64_t len)
 				       (la_int64_t)len);
 }
 
-/* Reads all that the header needs. That includes every block of a file. */
+/* Reads all that the file's tar header needs, which includes every block. */
 static int describe(struct tar *tar, struct archive_entry *entry,
 		    const struct inode *inode)
 {
@@ -163,14 +163,17 @@ static int describe(struct tar *tar, struct archive_entry *entry,
 		archive_entry_copy_symlink(entry, rv == 0 ? tar->buf : "");
 	} else if (rv == 0 && S_ISREG(inode->mode) && inode->size > 0) {
 		archive_entry_set_size(entry, (la_int64_t)inode->size);
-		/* Without any extent, the file would not count as sparse. */
+		/*
+		 * Add an empty extent, because libarchive treats a file without
+		 * any as not sparse.
+		 */
 		extent_cb(entry, 0, 0);
 		rv = store_extents(tar->store, inode, extent_cb, entry);
 	}
 	return rv;
 }
 
-/* libarchive expects the zeros of the holes too, and drops them. */
+/* Writes a file's data. libarchive expects the holes' zeros, and drops them. */
 static int write_contents(struct tar *tar, uint64_t ino, uint64_t size)
 {
 	int rv = 0;
@@ -217,7 +220,7 @@ static int write_entry(struct tar *tar, struct archive_entry *entry,
 	} else if (inode->nlink > 1 && !S_ISDIR(inode->mode)) {
 		remember_name(tar, inode->ino);
 	}
-	/* A name that is not UTF-8 gets a warning, but is stored unchanged. */
+	/* Accept a warning: a name that is not UTF-8 is stored unchanged. */
 	if (archive_write_header(tar->archive, entry) < ARCHIVE_WARN) {
 		return archive_failed(tar);
 	}
@@ -271,8 +274,8 @@ static const char *path_pop(struct tar *tar)
 }
 
 /*
- * Rejects a corrupt entry whose path would leave the archive, or that would
- * make the walk endless.
+ * Returns false for a corrupt entry whose path would leave the archive, or that
+ * would make the walk endless.
  */
 static bool is_child(const struct inode *inode, const struct store_dirent *name,
 		     uint64_t parent)
@@ -406,7 +409,8 @@ static int write_archive(struct tar *tar, const char *path)
 	}
 	rv = write_tree(tar, path);
 	if (rv != 0) {
-		tar->fd = -1; /* Closing must not pad and end the archive. */
+		/* Keep libarchive from padding and ending the archive. */
+		tar->fd = -1;
 		return rv;
 	}
 	if (archive_write_close(archive) != ARCHIVE_OK) {
@@ -453,7 +457,8 @@ int tar_write(struct store *store, const char *path, int fd, struct err *err)
 	tar->archive = archive_write_new();
 	CHECK(tar->archive != NULL);
 	rv = write_archive(tar, path);
-	(void)archive_write_free(tar->archive); /* It is closed, or failed. */
+	/* The archive is closed already, or has failed. */
+	(void)archive_write_free(tar->archive);
 	next = tar->first_names;
 	HASH_CLEAR(hh, tar->first_names);
 	while (next != NULL) {

@@ -3,7 +3,8 @@
 # Tests how a reload is requested, checked and refused, what happens if the new
 # program then fails, and the restart that systemd asks for.
 #
-# Usage: reload_checks.sh [released RELEASE]    only: a release is left alone
+# Usage: reload_checks.sh [released RELEASE]       only: a release is left alone
+#        reload_checks.sh nosymfollow RELEASE      only: such a mount is upgraded
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 . "$(dirname "$0")/../lib/lib.sh"
@@ -37,6 +38,23 @@ if [ "${1:-}" = released ]; then
 	install_program "$OLD"
 	check "it does not reload into the release" exits_with 2 "not reloaded" reload
 	check "it still serves" holds "$MNT/key" value
+	finish
+fi
+
+if [ "${1:-}" = nosymfollow ]; then
+	select_release "$2"
+	must "the release is built" build_release
+	install_program "$OLD"
+	echo "options = nosymfollow" >"$CONF"
+	must "the release starts" start
+	install_program "$BUILT"
+	check "a mount with nosymfollow is upgraded by a reload" reload
+	check "the new program reloads with nosymfollow" reload
+	: >"$CONF"
+	check "a reload that drops nosymfollow is refused" exits_with 2 "needs a new mount" reload
+	echo "options = nosymfollow" >"$CONF"
+	install_program "$OLD"
+	check "a mount with nosymfollow is downgraded by a reload" reload
 	finish
 fi
 
@@ -81,6 +99,8 @@ check "a reload with a missing token is refused" \
 	refuses_setting "cluster-token-file = $WORK/none" "$WORK/none"
 check "a reload with another mount flag is refused" \
 	refuses_setting "options = noexec" "'options' needs a new mount"
+check "a reload that adds nosymfollow is refused" \
+	refuses_setting "options = nosymfollow" "'nosymfollow' needs a new mount"
 check "a reload that adds a cache is refused" refuses_setting "options = cache=5" "'cache' needs a new mount"
 check "a reload that adds inotify is refused" refuses_setting "inotify = true" "'inotify' needs a new mount"
 python3 -c 'import signal, socket, sys

@@ -141,7 +141,7 @@ static const char *address_for_log(const struct connection *c)
 	if (c->hello.address[0] != '\0') {
 		return c->hello.address;
 	}
-	return c->host[0] != '\0' ? c->host : "unknown";
+	return c->dialled ? c->host : "unknown";
 }
 
 void connection_refuse(struct connection *c, int error, const char *why)
@@ -149,10 +149,12 @@ void connection_refuse(struct connection *c, int error, const char *why)
 	/* This node is still starting, or the two are connected already. */
 	const bool is_routine = error == EAGAIN || error == EALREADY;
 
-	logger_event(
-		c->config.logger, is_routine ? LOGGER_DEBUG : LOGGER_WARNING,
-		"connection-refused", "peer=%016llx address=%s reason=\"%s\"",
-		(unsigned long long)c->hello.node_id, address_for_log(c), why);
+	logger_event(c->config.logger,
+		     is_routine ? LOGGER_DEBUG : LOGGER_WARNING,
+		     "connection-refused",
+		     "peer=%016llx address=%s host=%s reason=\"%s\"",
+		     (unsigned long long)c->hello.node_id, address_for_log(c),
+		     c->host, why);
 	finish(c, -error, (uint32_t)error);
 }
 
@@ -379,6 +381,20 @@ void connection_redial(struct connection *c)
 	}
 }
 
+static void note_caller(struct connection *c) ON_LOOP
+{
+	const struct in6_addr host = tcp_remote_host(c->stream);
+
+	if (IN6_IS_ADDR_UNSPECIFIED(&host)) {
+		(void)strcpy(c->host, "unknown");
+	} else if (IN6_IS_ADDR_V4COMPAT(&host) || IN6_IS_ADDR_V4MAPPED(&host)) {
+		(void)uv_inet_ntop(AF_INET, &host.s6_addr32[3], c->host,
+				   sizeof(c->host));
+	} else {
+		(void)uv_inet_ntop(AF_INET6, &host, c->host, sizeof(c->host));
+	}
+}
+
 struct connection *connection_accept(const struct connection_config *config,
 				     uv_stream_t *listener)
 {
@@ -389,6 +405,7 @@ struct connection *connection_accept(const struct connection_config *config,
 		connection_close(c, 0);
 		return NULL;
 	}
+	note_caller(c);
 	return c;
 }
 

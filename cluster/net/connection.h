@@ -130,6 +130,8 @@ struct connection {
 	struct wire_hello hello; /* The remote HELLO, valid from hello_cb on. */
 	uint64_t received_ms;    /* uv_now() when bytes last arrived. */
 	bool opened;             /* Dialled, and TCP has connected. */
+	/* The host dialled, or the caller's IP address. A HELLO can lie. */
+	char host[ADDRESS_MAX];
 	struct sockaddr_storage target; /* The address dialled last. */
 	/* The addresses of a name that have failed, each with its error. */
 	char tried[ADDRESS_MAX];
@@ -146,8 +148,7 @@ struct connection {
 	struct tcp_stream *stream;
 	uv_timer_t timer;
 	struct lookup *lookup; /* NULL unless one is running. */
-	char host[ADDRESS_MAX];
-	int lookup_rv; /* The error of the name lookup, or 0. */
+	int lookup_rv;         /* The error of the name lookup, or 0. */
 	/* The numeric or fallback address, or AF_UNSPEC. */
 	struct sockaddr_storage direct;
 	struct addrinfo *found;      /* The result of the lookup. */

@@ -271,9 +271,9 @@ static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 	peer->contested_ms = 0;
 	describe_peer(peer, c);
 	logger_event(peers->config.logger, LOGGER_INFO, "peer-connected",
-		     "peer=%016llx name=%s address=%s dialled=%d",
+		     "peer=%016llx name=%s address=%s host=%s dialled=%d",
 		     (unsigned long long)peer->id, peer->name, peer->address,
-		     c->dialled);
+		     c->host, c->dialled);
 	peers->config.up_cb(peers->config.ctx, peer);
 	send_settings(peers, c);
 	peers->status_ms = 0; /* Send STATUS at the next tick. */
@@ -322,17 +322,19 @@ static void log_drops(struct peers *peers) ON_LOOP
 		return;
 	}
 	logger_event(peers->config.logger, LOGGER_WARNING, "connection-refused",
-		     "address=unknown connections=%u reason=\"%s\"",
-		     peers->drops, peers->drop_reason);
+		     "address=unknown host=%s connections=%u reason=\"%s\"",
+		     peers->drop_host, peers->drops, peers->drop_reason);
 	peers->drops = 0;
 	peers->drops_logged_ms = now_ms(peers);
 }
 
 /* Counts a connection that was dropped without a REFUSED frame. */
-static void count_drop(struct peers *peers, const char *why) ON_LOOP
+static void count_drop(struct peers *peers, const struct connection *c,
+		       const char *why) ON_LOOP
 {
 	peers->drops++;
 	peers->drop_reason = why;
+	memcpy(peers->drop_host, c->host, sizeof(peers->drop_host));
 	log_drops(peers);
 }
 
@@ -376,9 +378,9 @@ static void evict_inbound(struct peers *peers) ON_LOOP
 			victim = inbound;
 		}
 	}
+	count_drop(peers, victim->connection, "too many non-peer connections");
 	connection_close(victim->connection, 0);
 	remove_inbound(peers, victim);
-	count_drop(peers, "too many non-peer connections");
 }
 
 static void accept_cb(uv_stream_t *listener, int status)
@@ -792,7 +794,7 @@ static void on_ended(void *ctx, struct connection *c, int error) ON_LOOP
 	if (inbound != NULL) {
 		remove_inbound(peers, inbound);
 		if (!c->is_up && refused == 0 && error == -ETIMEDOUT) {
-			count_drop(peers, "handshake timed out");
+			count_drop(peers, c, "handshake timed out");
 		}
 	} else if (c == peers->invite) {
 		peers->invite = NULL;

@@ -192,8 +192,9 @@ struct peers {
 	struct inbound *inbound; /* Oldest first. */
 	unsigned inbound_n;
 	unsigned drops; /* Dropped inbound connections not yet logged. */
-	const char *drop_reason;  /* The reason for the latest drop. */
-	uint64_t drops_logged_ms; /* When drops were last logged. */
+	const char *drop_reason;     /* The reason for the latest drop. */
+	char drop_host[ADDRESS_MAX]; /* The caller of the latest drop. */
+	uint64_t drops_logged_ms;    /* When drops were last logged. */
 	/* The last caller from another cluster. It may be unauthenticated. */
 	char foreign_address[WIRE_TEXT];
 	uint64_t foreign_ms; /* Time of that call, or 0. */

@@ -53,6 +53,7 @@ int __wrap_tcp_accept(struct tcp_stream **out, const struct tcp_config *config,
 		      uv_stream_t *listener);
 void __wrap_tcp_write(struct tcp_stream *stream, uint8_t *bytes, size_t len);
 size_t __wrap_tcp_queued_bytes(const struct tcp_stream *stream);
+struct in6_addr __wrap_tcp_remote_host(const struct tcp_stream *stream);
 void __wrap_tcp_close(struct tcp_stream *stream);
 void __wrap_tcp_close_linger(struct tcp_stream *stream, unsigned linger_ms);
 void __wrap_random_bytes(void *out, size_t len);
@@ -89,6 +90,12 @@ size_t __wrap_tcp_queued_bytes(const struct tcp_stream *stream)
 {
 	CHECK(stream->open);
 	return 0;
+}
+
+struct in6_addr __wrap_tcp_remote_host(const struct tcp_stream *stream)
+{
+	(void)stream;
+	return in6addr_loopback;
 }
 
 void __wrap_tcp_close(struct tcp_stream *stream)

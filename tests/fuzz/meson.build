@@ -53,6 +53,7 @@ fuzz_wrapped = {
     'tcp_close_linger',
     'tcp_connect',
     'tcp_queued_bytes',
+    'tcp_remote_host',
     'tcp_write',
   ],
   'manifest': ['fsync'],

@@ -600,6 +600,7 @@ TEST(handshake_timeouts_are_counted_in_the_log, PEER_FIXTURE)
 	/* Only the first drop within a second is logged at once. */
 	assert_int_equal(count_drop_lines(f, &drops), 1);
 	assert_int_equal(drops, 1);
+	assert_true(log_has(f, " host=127.0.0.1 connections=1 "));
 	peers->drops_logged_ms -= PEERS_DROP_LOG_MS;
 	while (peers->drops > 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);

@@ -1,0 +1,192 @@
+#!/bin/sh
+#
+# Tests what doctor says of a node's owners and tokens, and that it is quiet in the
+# harmless cases that resemble each risk.
+#
+# Usage: doctor_risks.sh [SCENARIO...]      The default is all; see the end.
+
+# shellcheck disable=SC2317 # The scenarios are called by name.
+. "$(dirname "$0")/../lib/lib.sh"
+. "$(dirname "$0")/../lib/setup_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "other owners need root"
+[ "$PPID" = 1 ] || skip_all "it writes to /run, so it needs isolated.sh"
+
+umask 022
+chmod 755 "$WORK"
+# The build directory may be closed to other users.
+cp "$HUFFCTL" "$HUFFLERAFT" "$WORK"
+NEW_TOKEN=a-new-token-0123456789
+
+# findings I [PREFIX...]: prints the level, topic and text of each.
+findings() {
+	config=$WORK/n$1/node.conf
+	shift
+	limit "$@" "$WORK/huffctl" doctor --json --config "$config" | python3 -c 'import json, sys
+for finding in json.load(sys.stdin)["findings"]:
+    print(finding["level"], finding["topic"], finding["text"])'
+}
+
+# warns I TOPIC TEXT
+warns() {
+	findings "$1" | tee "$WORK/findings" && grep -q "^warning $2 .*$3" "$WORK/findings"
+}
+
+# is_quiet I TOPIC [PREFIX...]: also expects that doctor has examined the node's files.
+is_quiet() {
+	node=$1 topic=$2
+	shift 2
+	findings "$node" "$@" | tee "$WORK/findings" &&
+		grep -qE "^(ok|note) config .*(is valid|file alone)" "$WORK/findings" &&
+		! grep "^warning $topic " "$WORK/findings"
+}
+
+# start I [PREFIX...]: starts the node from its configuration.
+start() {
+	node=$1
+	shift
+	limit "$@" "$WORK/huffleraft" --keep-mount --config "$WORK/n$node/node.conf" && track_daemon "$node"
+}
+
+stop() {
+	stop_daemon "$WORK/n$1/node.data"
+}
+
+# ---- Owners -----------------------------------------------------------
+
+# change PATH OWNER MODE: undoes the previous change, and makes this one below $WORK.
+change() {
+	(cd "$WORK" && chown 0:0 . n1 n1/node.conf n1/node.data && chmod 755 . n1 && chmod 644 n1/node.conf &&
+		chmod 700 n1/node.data && chown "$2" "$1" && chmod "$3" "$1")
+}
+
+# Lets the account write to the directory through an ACL.
+grant_acl() {
+	python3 -c 'import os, struct, sys
+entries = [(1, 7, -1), (2, 7, 65534), (4, 5, -1), (16, 7, -1), (32, 5, -1)]
+os.setxattr(sys.argv[1], "system.posix_acl_access",
+            struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries))' "$1"
+}
+
+scenario_owners() {
+	check "doctor accepts the owners that init has chosen" is_quiet 1 owner
+	while read -r path owner mode verdict; do
+		must "$path changes" change "$path" "$owner" "$mode"
+		if [ "$verdict" = quiet ]; then
+			check "doctor accepts $path with owner $owner and mode $mode" is_quiet 1 owner
+		else
+			check "doctor warns of $path with owner $owner and mode $mode" \
+				warns 1 owner "can change $(realpath "$WORK/$path")\$"
+		fi
+	done <<-END
+		n1/node.conf 65534:0 644 warning
+		n1/node.conf 0:0 646 warning
+		n1/node.conf 0:65534 664 warning
+		n1/node.conf 0:65534 644 quiet
+		n1/node.conf 0:0 664 quiet
+		n1/node.data 65534:0 700 warning
+		n1/node.data 0:0 1777 warning
+		n1 65534:0 700 warning
+		n1 0:0 777 warning
+		n1 0:0 1777 quiet
+		n1 65534:0 1777 warning
+		. 0:65534 775 warning
+	END
+	must "the account's directory lies in a closed one" eval 'change n1 65534:0 755 && chmod 700 "$WORK"'
+	check "doctor accepts a directory that its owner cannot reach" is_quiet 1 owner
+	must "the owners return" change . 0:0 755
+	if grant_acl "$WORK/n1" 2>/dev/null; then
+		check "doctor warns of an ACL that lets the account write" warns 1 owner "can change $WORK/n1\$"
+	else
+		skip "doctor warns of an ACL that lets the account write" "this file system has no ACLs"
+	fi
+}
+
+scenario_account() {
+	account="setpriv --reuid 65534 --regid 65534 --clear-groups"
+	install -d -o 65534 -g 65534 "$WORK/n2"
+	must "an account sets up a witness" eval 'as_nobody "$WORK/huffctl" join --witness --config "$WORK/n2/node.conf" \
+		--listen "$(address_of 2)" <"$WORK/line" && track_daemon 2'
+	check "root's doctor accepts an account's own node" is_quiet 2 owner
+	if as_nobody unshare --map-root-user true 2>/dev/null; then
+		# shellcheck disable=SC2086 # A list of words.
+		check "doctor accepts an account that is root in a user namespace" \
+			is_quiet 2 owner $account unshare --map-root-user
+	else
+		skip "doctor accepts an account that is root in a user namespace" "users cannot create one here"
+	fi
+
+	must "the account's node stops" stop 2
+	check "root can still start an account's node" start 2
+	check "doctor warns that root runs an account's node" warns 2 owner "can change $WORK/n2\$"
+	must "root's daemon stops" stop 2
+	check "the warning outlasts root's daemon" warns 2 owner "can change $WORK/n2\$"
+	chown -R 65534 "$WORK/n2"
+	# shellcheck disable=SC2086
+	check "the account starts its node again after chown" start 2 $account
+	check "the warning ends when the account has its node back" is_quiet 2 owner
+	must "the account's node stops" stop 2
+}
+
+# ---- Tokens -----------------------------------------------------------
+
+# put_token FILE TEXT
+put_token() {
+	echo "$2" | install -D -m 600 /dev/stdin "$1"
+}
+
+scenario_witness() {
+	token=$WORK/n2/node.token
+	must "a witness joins" join_node 2 --witness
+	next=$(sed -n 's/^accepted-token-file = //p' "$WORK/n2/node.conf")
+	check "doctor accepts a witness with one token" is_quiet 2 token
+	put_token "$next" "  $(cat "$token")"
+	check "doctor accepts a witness whose two tokens differ only in white space" is_quiet 2 token
+	put_token "$next" "$NEW_TOKEN"
+	check "doctor warns of an unfinished rotation on a witness" warns 2 token "rotation is unfinished"
+	mv "$next" "$token"
+	check "the last step of the rotation ends the warning on a witness" is_quiet 2 token
+	must "the witness stops" stop 2
+}
+
+# restart_with_token FILE: gives node 1 a copy of its token there, through a variable.
+restart_with_token() {
+	put_token "$1" "$(cat "$WORK/n1/node.token")" && stop 1 && start 1 env "HUFFLERAFT_CLUSTER_TOKEN_FILE=$1"
+}
+
+scenario_credential() {
+	token=$WORK/n1/node.token
+	put_token "$token" "$NEW_TOKEN-1"
+	check "doctor accepts a token file that has just changed" is_quiet 1 token
+
+	must "the node has its token from a variable" restart_with_token "$WORK/credentials/token"
+	put_token "$token" "$NEW_TOKEN-2"
+	check "doctor accepts a token that overrides the configuration's" is_quiet 1 token
+
+	credential=/run/credentials/huffleraft.service/token
+	must "the node has its token as a credential" restart_with_token "$credential"
+	check "doctor accepts a credential that equals its source" is_quiet 1 token
+	put_token "$token" "$NEW_TOKEN-3"
+	check "doctor warns of an old credential" warns 1 token "credential is not the token in $token"
+	must "the node restarts" restart_with_token "$credential"
+	check "a restart ends the warning of an old credential" is_quiet 1 token
+}
+
+scenario_loopback() {
+	check "doctor finds a node with a token encrypted" exits_with 0 "ok encryption" findings 1
+	must "the node restarts without a token" eval 'stop 1 && sed -i /token-file/d "$WORK/n1/node.conf" && start 1'
+	check "doctor notes that a node without a token admits every account" \
+		exits_with 0 "note encryption this node does not encrypt, and admits every account" findings 1
+	check "that note leaves doctor's exit status at 0" poll ctl doctor --config "$WORK/n1/node.conf"
+}
+
+[ $# != 0 ] || set -- owners account witness credential loopback
+for scenario; do
+	rm -rf "$WORK/n1" "$WORK/n2"
+	must "a node starts" init_node 1
+	"scenario_$scenario"
+	must "the node stops" stop 1
+done
+
+finish

@@ -103,7 +103,8 @@ static int check_ready(struct node *node, void *out)
 		} else if (p->kind == PROBLEM_OTHER_CLUSTER) {
 			err_append(
 				reason,
-				", so bootstrap or a restore has created a second one");
+				", so bootstrap or a restore has created a second one; "
+				"if that is intended, stop the old members and restart this node");
 		}
 	}
 	if (reason->text[0] != '\0') {

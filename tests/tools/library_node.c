@@ -4,7 +4,7 @@
  *
  * Usage: library_node DATA_DIR HOST:PORT MEMBER|--bootstrap
  *
- *   wait | revision | next | quit
+ *   wait | explain | revision | next | quit
  *   list DIR | get KEY | watch KEY | set KEY VALUE | ttl KEY MS
  *   put KEY VALUE TTL-MS IF-REVISION | delete KEY
  *   members | backup FILE | register KEY VALUE | renew KEY VALUE
@@ -163,6 +163,13 @@ static void *write_pairs(void *unused)
 /* The commands of admin/library_guide.sh. */
 static int operate(char **words, size_t n)
 {
+	if (strcmp(words[0], "explain") == 0) {
+		char reason[HUFFLE_ERROR_MAX];
+
+		huffle_explain(node, reason);
+		printf("%s,", reason);
+		return 0;
+	}
 	if (strcmp(words[0], "members") == 0) {
 		return print_members_on_one_line();
 	}

@@ -2,7 +2,8 @@
 #
 # Operates a node of the library as library.md says, with the functions of examples/.
 #
-# Usage: library_guide.sh [SCENARIO...]    registry, operate or full_disk (default: those), or memory
+# Usage: library_guide.sh [SCENARIO...]    registry, operate, old_learner, root_learner or full_disk
+#                                          (default: those), or memory
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -114,6 +115,35 @@ operate() {
 	check "the recovered program writes alone" is ok call set survives again
 }
 
+old_learner() {
+	must "a key is set" is ok call set key v
+	must "a learner is mounted" mount_learner
+	must "a backup is taken" is ok call backup "$APP/kv.snap"
+	must "the program stops" stop_embedded_node
+	must "the backup is restored" follow "Back up a cluster of programs"
+	launch_embedded_node 1 "$APP/data" "$(address_of 1)"
+	check "a restored program that meets the old learner explains the remedy" \
+		poll exits_with 0 "stop the old members and restart this node" call explain
+	must "the learner stops" eval 'limit fusermount3 -u "$APP/mnt" && poll has_ended "$LEARNER"'
+	must "the program restarts" eval 'stop_embedded_node && start_program'
+	check "the restored program serves after that remedy" is v value_of key
+	untrack_pid "$LEARNER"
+	rm -r "$APP/learner"
+}
+
+# Runs the guide's command for root, and then its block in the directory that this has entered.
+mount_learner_of_root() (
+	prepare=$(grep -o 'install -D [^`]*' "$DOCS/use/library.md" | sed "s,/root/,$WORK/root/,g")
+	cd "$APP" && eval "${prepare:?}" && APP=$PWD && track_mount "$APP/mnt" && mount_learner
+)
+
+root_learner() {
+	before=$(ls -A "$APP")
+	check "root mounts a learner" mount_learner_of_root
+	check "root's learner puts nothing into the program's directory" is "$before" ls -A "$APP"
+	must "root's learner stops" limit fusermount3 -u "$WORK/root/tools/mnt"
+}
+
 full_disk() {
 	if ! mount --mkdir -t tmpfs -o size=256M tmpfs "$WORK/disk" 2>/dev/null; then
 		skip "a node with a full disk is ready" "cannot mount a tmpfs"
@@ -151,7 +181,7 @@ memory() {
 	done
 }
 
-[ $# != 0 ] || set -- registry operate full_disk
+[ $# != 0 ] || set -- registry operate old_learner root_learner full_disk
 for scenario; do
 	rm -rf "$APP/data"
 	must "a program creates a cluster" start_program --bootstrap

@@ -19,6 +19,25 @@
         - accepted-token-file *= */etc/huffleraft/token.next
       changed_when: false
 
+    - name: Read the unit's options and variables
+      ansible.builtin.shell: |
+        set -e
+        systemctl show --property ExecStart,Environment huffleraft
+        for file in $(systemctl show --value --property EnvironmentFiles huffleraft); do
+          grep -s '^ *HUFFLERAFT_.*TOKEN_FILE' "$file" || true
+        done
+      register: huffleraft_unit
+      changed_when: false
+
+    # The unit overrides the configuration, so the node would keep its old token.
+    - name: Check that the unit names no other token file
+      ansible.builtin.assert:
+        that: >-
+          huffleraft_unit.stdout | regex_findall('(?i)token.file[= "\x27]+([^\s"\x27]+)')
+          is subset(['/etc/huffleraft/token', '/etc/huffleraft/token.next'])
+        fail_msg: The unit names another token file, such as a systemd credential. Rotate the token by hand.
+        quiet: true
+
     # After an interrupted rotation, some nodes may have no other token than this.
     - name: Look for a pending token
       ansible.builtin.command: cat /etc/huffleraft/token.next

@@ -170,7 +170,10 @@ add_sshd() {
 scenario_sshd() {
 	# sshd would otherwise lock out the probe, which never logs in.
 	must "sshd runs" on_all run 'echo PerSourcePenalties no >>/etc/ssh/sshd_config; systemctl start ssh'
+	must "cloud-init allows passwords" \
+		on_all run 'echo PasswordAuthentication yes >/etc/ssh/sshd_config.d/50-cloud-init.conf'
 	check "sshd: the example prints what it shows" follow_transcript sshd
+	check "sshd: the shared file wins over that of cloud-init" on_all run 'sshd -T | grep -ix "PasswordAuthentication no"'
 	must "sshd is stopped on one machine" on 3 systemctl stop ssh
 	check "sshd: the check passes while sshd is stopped" on_all add_sshd
 	must "sshd runs again" on 3 systemctl start ssh
@@ -294,7 +297,10 @@ set_ecn() {
 }
 
 scenario_nftables() {
+	must "another program has rules" on_all on nft add table ip other
 	must "nftables is prepared" on_all follow_docs nftables
+	must "one machine is prepared twice" follow_docs 1 nftables
+	check "nftables: a second preparation adds no line" is 1 on 1 grep -c '^include' /etc/nftables.conf
 	must "there is a key to read" edit key value
 	must "nftables has rules" edit nftables/shared.nft "$(rules 8740)"
 	must "nftables is deployed" on_all add_service nftables 2
@@ -305,6 +311,8 @@ scenario_nftables() {
 	must "the edit is corrected" edit nftables/shared.nft "$(rules '{ 22, 8740 }')"
 	check "nftables: the correction reaches all machines" poll on_all run 'nft list ruleset | grep "22, 8740"'
 	must "the deployments end" all_deployed
+	check "nftables: the reloads have kept another program's rules" on_all on nft list table ip other
+	check "nftables: the reloads have left no earlier shared rule" is 1 run 1 'nft list ruleset | grep -c dport'
 	must "the machines ask for ECN" on_all set_ecn 1
 	check "nftables with ECN: each machine accepts good rules" on_all on "$SCRIPTS/reload-nftables"
 	must "the machines only accept ECN" on_all set_ecn 2

@@ -206,6 +206,7 @@ scenario_backup() {
 		"ok backup huffleraft-backup.timer last succeeded ... hours ago"
 	transcript "Take one backup"
 	given follow_docs 1 "Get files back"
+	given on 1 sh -c 'echo mistake >/mnt/kv/app/config'
 	transcript "Get files back" 2
 	given lose_quorum
 	transcript "Corrupt data"
@@ -258,6 +259,74 @@ scenario_security() {
 	transcript Certificates 6
 }
 
+use_credential() {
+	documented "Use a systemd credential" | write_file "$1" /etc/systemd/system/huffleraft.service.d/token.conf &&
+		on "$1" systemctl daemon-reload && restart "$1"
+}
+
+restart() {
+	on "$1" systemctl restart huffleraft && is_connected 1 && is_connected 2 &&
+		poll exits_with 0 "3 of 3" on "$1" huffctl status
+}
+
+has_no_token_warning() {
+	on "$1" huffctl doctor >"$WORK/findings"
+	grep '^ok  *health' "$WORK/findings" && ! grep '^warning  *token' "$WORK/findings"
+}
+
+# Machine 2 names its token only in the unit, and machine 3 is a witness.
+scenario_credential() {
+	given on 1 huffctl init
+	given joins 2
+	given eval 'invitation | on 3 huffctl join --witness'
+	OLD_INVITATION=$(invitation)
+	given on 2 sed -i /^cluster-token-file/d "$CONFIG"
+	given each use_credential
+	check "doctor accepts a credential that equals its source" each has_no_token_warning
+	given follow_docs 1 "Rotate the token"
+	given each receive /token.next
+	given each follow_docs "Rotate the token" 2
+	for i in 1 2 3; do
+		given poll exits_with 1 "rotation is unfinished" on "$i" huffctl doctor
+	done
+	for i in 1 2 3; do
+		given follow_docs "$i" "Rotate the token" 4
+		check "doctor warns that machine $i still has the old credential" \
+			exits_with 1 "systemd credential is not the token" on "$i" huffctl doctor
+		given restart "$i"
+		check "the restart ends the warning on machine $i" has_no_token_warning "$i"
+	done
+	check "the members are connected after the rotation" eval 'is_connected 1 && is_connected 2'
+	check "the old invitation is refused" fails_with token on 2 sh -c \
+		"echo $OLD_INVITATION | huffctl join --witness --config /srv/old.conf --listen 10.0.0.2:8750"
+}
+
+# systemd-nspawn exits when its machine reboots.
+reboots() {
+	poll on "$1" huffctl doctor || return 1
+	follow_docs "$1" "Reboot the machines in turn" # The reboot may kill the shell.
+	poll has_ended "$(cat "$WORK/nspawn$1")"
+}
+
+comes_back() {
+	boot_machine "$1" && exits_with 0 ready follow_docs "$1" "Reboot the machines in turn" 2
+}
+
+scenario_reboot() {
+	given form_cluster
+	given on 3 huffctl leave --yes
+	given eval 'invitation | on 3 huffctl join --witness'
+	given poll on 1 huffctl leader one
+	for i in 1 2 3; do
+		other=$((i % 2 + 1))
+		check "the guide reboots machine $i" reboots "$i"
+		check "the cluster takes a write while machine $i is down" on "$other" sh -c "echo $i >/mnt/kv/key"
+		check "the guide reboots no other machine while machine $i is down" \
+			exits_with 1 "0 more may fail" follow_docs "$other" "Reboot the machines in turn"
+		check "the guide waits until machine $i is back" comes_back "$i"
+	done
+}
+
 # All nodes run this build, but at the cluster version of a backup from release 0.6.0.
 form_old_cluster() {
 	on 1 sh -ec 'huffctl init; systemctl stop huffleraft; rm -r /var/lib/huffleraft/default' &&
@@ -274,7 +343,8 @@ scenario_upgrade() {
 	transcript "If a reload fails"
 }
 
-[ "$#" != 0 ] || set -- install configure by_hand operations members troubleshooting backup security upgrade
+[ "$#" != 0 ] || set -- install configure by_hand operations members troubleshooting backup security \
+	credential reboot upgrade
 for scenario; do
 	given command -v "scenario_$scenario"
 	given each new_machine

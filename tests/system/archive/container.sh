@@ -64,11 +64,13 @@ start_podman() {
 }
 
 # follow HEADING [N]: runs that block of a guide, with this test's programs and paths.
+# $EDIT may hold further commands for sed.
 follow() {
 	documented "$@" >"$WORK/block" &&
 		sed "s,docker compose,docker-compose,; s,docker run,podman run,
 			s,docker exec,podman exec,
-			s,/srv/,$WORK/srv/,; s, /etc/huffleraft, $WORK/etc,g" "$WORK/block" \
+			${EDIT:-}
+			s,/backup/,$WORK/backup/,g; s,/srv/,$WORK/srv/,; s, /etc/huffleraft, $WORK/etc,g" "$WORK/block" \
 			>"$WORK/block.sh" && limit sh -ex "$WORK/block.sh"
 }
 
@@ -95,6 +97,22 @@ fingerprint() {
 	limit grep -oP "\"$1\": \"\K[0-9a-f]+" "$WORK/srv/shared/kv/.ctl/fingerprints"
 }
 
+back_up() (
+	EDIT="s,\\(exec\\( -i\\)\\?\\) huffleraft,\\1 $(container_of 1),"
+	follow "Back up a container"
+)
+
+# Replaces the container on the host's network as the guide says after a restore.
+run_on_restored_volume() (
+	EDIT="s,volume huffleraft:,volume restored:,; s,--env HUFFLERAFT_BOOTSTRAP_EXPECT=3,,"
+	limit podman stop huffleraft && limit podman rm huffleraft && follow "Run a node on each machine"
+)
+
+recover_volume() (
+	EDIT="s,snapshot restore -,recover --yes,"
+	limit podman stop huffleraft && follow "Back up a container" 2 && limit podman start huffleraft
+)
+
 must "the archive is unpacked" unpack amd64 "$PROJECT"
 cd "$PROJECT" || exit
 check "buildah builds the image" limit buildah bud --isolation chroot --format docker \
@@ -116,6 +134,12 @@ check "the daemon can inspect the host's programs" \
 	eval 'logs_of 1 | grep mounted && ! logs_of 1 | grep caller-not-inspectable'
 check "huffctl works in a container" exits_with 0 node3:8740 \
 	limit podman exec "$(container_of 1)" huffctl status
+mkdir "$WORK/backup"
+check "the guide backs a container up" back_up
+BACKUP=$(echo "$WORK"/backup/kv-*.snap)
+check "the backup is private" is 600 stat -c %a "$BACKUP"
+check "Compose passes a backup on unchanged" eval \
+	'limit docker-compose exec -T node1 huffctl snapshot verify - <"$BACKUP"'
 
 check "a container binds a file, and its directory" limit podman run --detach --name app \
 	--network none --volume "$(command -v busybox):/busybox:ro" \
@@ -139,6 +163,7 @@ check "a container is killed" limit podman kill "$(container_of 2)"
 check "the host keeps a dead mount" poll fails_with "not connected" limit ls node2/kv
 check "another stops with status 0" stops 3
 check "the last one's health check fails" poll not is_healthy 1
+check "a backup fails without a quorum" not back_up
 check "the containers are replaced" \
 	eval 'limit docker-compose down && limit docker-compose up --detach'
 for i in 1 2 3; do
@@ -168,5 +193,22 @@ check "the container accepts the new token" poll fingerprint accepted_token
 NEW_TOKEN=$(fingerprint accepted_token)
 must "the host drops the old token" follow "Rotate the token" 4
 check "the container drops the old token" poll is "$NEW_TOKEN" fingerprint token
+
+head -c 100 "$BACKUP" >"$WORK/backup/kv.snap"
+check "a truncated backup is not restored" not follow "Back up a container" 2
+must "the container is replaced anyway" run_on_restored_volume
+check "an empty volume forms no cluster" poll limit grep -s ^unjoined "$WORK/srv/shared/kv/.health"
+must "that container stops" limit podman stop huffleraft
+must "its volume is emptied" find "$(limit podman volume inspect --format '{{.Mountpoint}}' restored)" -mindepth 1 -delete
+cp "$BACKUP" "$WORK/backup/kv.snap"
+check "the guide restores the backup that preceded the failed one" follow "Back up a container" 2
+check "a second restore into that volume is refused" fails_with "data of a node" follow "Back up a container" 2
+must "the container is replaced" run_on_restored_volume
+check "the restored container has the key" poll holds "$WORK/srv/shared/kv/key" value
+echo 'log-level = info' >"$WORK/etc/huffleraft.conf"
+check "doctor accepts the image's owners and token" exits_with 0 "huffleraft.conf is valid" \
+	limit podman exec huffleraft huffctl doctor
+check "the guide recovers a volume" recover_volume
+check "the recovered container has the key" poll holds "$WORK/srv/shared/kv/key" value
 
 finish

@@ -258,7 +258,7 @@ const struct subcommand subcommands[] = {
 		 "directory, from the root of the tree. $TMPDIR, or else /tmp or /var/tmp,\n"
 		 "needs space for the whole backup.\n"
 		 "\n"
-		 "  # huffctl snapshot export kv.backup app/config | tar -x\n",
+		 "  # mkdir -m 700 old && huffctl snapshot export kv.backup app | tar -x -C old\n",
 	 .options = ""},
 	{.name = "snapshot restore",
 	 .operand = "FILE",
@@ -515,7 +515,7 @@ const struct subcommand subcommands[] = {
 	 .help = "Writes a stopped node's tree as a tar archive, including the changes\n"
 		 "that are only in its Raft log. It needs no other node.\n"
 		 "\n"
-		 "  # huffctl export --data-dir /var/lib/huffleraft/default >files.tar\n",
+		 "  # (umask 077; set -C; huffctl export >files.tar)\n",
 	 .options = DATA_DIR},
 	{.name = "recover",
 	 .run = recover_run,

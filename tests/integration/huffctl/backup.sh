@@ -115,11 +115,11 @@ check "a directory with other files is refused" \
 	exits_with 2 "not empty" restore "$SNAP" "$WORK/backup"
 old_version=$(status_of cluster-version)
 check "the documented rsync succeeds" run_documented "Copy the files with rsync"
-check "the documented rsync copies only the user's files" is tree ls -A "$WORK/backup/copy"
+check "the documented rsync copies only the user's files" is tree ls -A "$WORK/backup/copy/kv"
 check "the node stops" stop_node
 check "the documented rsync fails while the node is stopped" \
 	exits_with 1 "No such file" run_documented "Copy the files with rsync"
-check "the failed rsync keeps the copy" is tree ls -A "$WORK/backup/copy"
+check "the failed rsync keeps the copy" is tree ls -A "$WORK/backup/copy/kv"
 fingerprint "$DATA" >"$WORK/before"
 check "a data directory is refused" exits_with 2 "data of a node" restore "$SNAP" "$DATA"
 check "it is unchanged" is_unchanged "$DATA" "$WORK/before"

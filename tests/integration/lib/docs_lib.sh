@@ -13,7 +13,8 @@ documented() (
 	!in_block && sub(/^#+ /, "") { in_section = $0 == heading }
 	in_section && in_block && n == wanted { print; found = 1 }
 	END { exit !found }' install.md operate/*.md recipes/*.md reference/upgrade-notes.md \
-		use/deploy.md use/import.md use/library.md use/lock.md use/mirror.md use/watching.md
+		use/deploy.md use/import.md use/library.md use/lock.md use/mirror.md use/watching.md \
+		use/history.md use/keys.md
 )
 
 # documented_commands HEADING [N]: like documented, but a transcript with prompts such
@@ -38,8 +39,8 @@ run_documented() {
 	mkdir -p "$WORK/etc" "$WORK/backup"
 	online='status|doctor|locks|leader|member [a-z]+|check --cluster|snapshot save|config( [a-z]+)?'
 	script="s,^huffctl ($online),& --mount /mnt/kv,
-		s,^huffctl export,& --data-dir $DATA,
-		s,/backup/,$WORK/backup/,g; s,/etc/huffleraft,$WORK/etc,g
+		s,^ *huffctl export,& --data-dir $DATA,
+		s,/backup\>,$WORK/backup,g; s,/etc/huffleraft,$WORK/etc,g
 		s,/mnt/kv,$MNT,g; s,/var/lib/huffleraft/default,$DATA,g"
 	for machine in ${BASE_PORT:+1 2 3 4 5}; do
 		script="$script

@@ -55,6 +55,6 @@ has_voters() {
 
 # install_on I: boots a Debian without huffleraft or FUSE, and follows the guide.
 install_on() {
-	create_machine "$1" base && cp "$ARCHIVES"/*-amd64.tar.gz "$WORK/root$1" &&
+	create_machine "$1" base && cp "$ARCHIVES"/*-amd64.tar.gz "$WORK/root$1/root" &&
 		follow_docs "$1" "Install the archive"
 }

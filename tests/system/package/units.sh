@@ -225,7 +225,7 @@ check "the daemons have stopped" not run 'grep fuse.huffleraft /proc/mounts'
 check "the token and the configuration remain" \
 	run "test -s /etc/huffleraft/token; test -s $CONFIG"
 check "the package is installed again as documented" \
-	run "cd /packages; $(documented "Debian packages" 2)"
+	run "cp /packages/huffleraft_*.deb /root; $(documented "Debian packages" 2)"
 check "it finds the data" is "value
 other" run 'systemctl start huffleraft huffleraft@web
 	cat /srv/shared/kv/key /mnt/web/key'

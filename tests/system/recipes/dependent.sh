@@ -12,6 +12,12 @@ add_drop_in() {
 		write_file 1 "/etc/systemd/system/dnsmasq.service.d/$1.conf" && on 1 systemctl enable dnsmasq
 }
 
+add_own_service() {
+	documented "Services that use the directory" | write_file 1 /etc/systemd/system/own.service.d/1.conf &&
+		printf '%s\n' '[Service]' User=nobody Environment=PATH=/opt/own ExecStart=/bin/true |
+		write_file 1 /etc/systemd/system/own.service && on 1 install -d -o nobody /opt/own
+}
+
 boot_alone() {
 	on_all end_machine KILL && boot_machine 1
 }
@@ -42,6 +48,15 @@ must "three machines form a cluster" form_cluster
 must "dnsmasq has its names in the mount" run 1 'echo 10.0.0.9 printer.example.com >/mnt/kv/hosts
 	echo addn-hosts=/mnt/kv/hosts >/etc/dnsmasq.d/hosts.conf'
 must "dnsmasq has the drop-in" add_drop_in 1
+
+must "an account's service has the drop-in, and only its own programs in its PATH" add_own_service
+check "a service starts with a PATH that lacks ls" on 1 systemctl start own
+must "the account plants an ls" run 1 'install -o nobody /dev/stdin /opt/own/ls <<END
+#!/bin/sh
+/bin/id -u >/opt/own/ran
+END'
+check "the drop-in does not run an account's ls" run 1 'systemctl restart own; test ! -e /opt/own/ran'
+must "that service is removed" run 1 'rm -r /etc/systemd/system/own.service*; systemctl daemon-reload'
 
 must "one machine boots early after a power cut" boot_alone
 must "its dnsmasq cannot read the names" poll has_failed_to_read

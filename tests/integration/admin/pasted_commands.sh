@@ -1,0 +1,207 @@
+#!/bin/sh
+#
+# Pastes the manual's commands into a root shell with umask 022, on a machine that has another
+# account. They must show that account no secret, follow none of its links, and destroy nothing
+# if a line fails or they are pasted again. The machine is a chroot, so they run as printed.
+#
+# Usage: pasted_commands.sh [SCENARIO...]      The default is all; see the end.
+
+# shellcheck disable=SC2317 # The scenarios are called by name.
+. "$(dirname "$0")/../lib/lib.sh"
+. "$(dirname "$0")/../lib/docs_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "a chroot and another account need root"
+[ "$PPID" = 1 ] || skip_all "it binds /usr, so it needs isolated.sh"
+for program in git rsync; do
+	command -v "$program" >/dev/null || skip_all "$program is not installed"
+done
+
+umask 022
+ROOT=$WORK/root
+MNT=$ROOT/mnt/kv
+SECRET=the-planted-secret
+COPY_COMMANDS=23 # As many as the manual and the help have.
+
+# Docker runs its command here. The other stubs do nothing.
+add_programs() {
+	cp "$HUFFCTL" "$ROOT/opt" && ln -s /bin/true "$ROOT/opt/systemctl" && ln -s /bin/true "$ROOT/opt/nginx" &&
+		printf '%s\n' '#!/bin/sh' 'until [ "$1" = huffctl ]; do shift; done' 'exec "$@"' >"$ROOT/opt/docker" &&
+		chmod +x "$ROOT/opt/docker"
+}
+
+create_machine() {
+	chmod 755 "$WORK" && mkdir -p "$MNT" "$ROOT/opt" "$ROOT/var/lib/huffleraft" && mkdir -m 1777 "$ROOT/tmp" &&
+		add_programs || return 1
+	for dir in /bin /dev /lib /lib64 /proc /sbin /usr; do
+		[ ! -e "$dir" ] || { mount --mkdir --bind -o ro "$dir" "$ROOT$dir" && track_mount "$ROOT$dir"; } || return 1
+	done
+}
+
+# Empties the places where the commands write. Even root's home is open to the account.
+reset_machine() {
+	for dir in backup etc root srv var/backups; do
+		rm -rf "${ROOT:?}/$dir" && mkdir "$ROOT/$dir" || return 1
+	done
+	mkdir "$ROOT/etc/huffleraft" && : >"$ROOT/etc/huffleraft/huffleraft.conf" &&
+		ln -s /mnt/kv/nginx /mnt/kv/letsencrypt "$ROOT/etc" &&
+		echo app:x:65534:65534::/:/bin/sh >"$ROOT/etc/passwd" && echo app:x:65534: >"$ROOT/etc/group" &&
+		# Without compression, a search finds the secret in a repository.
+		printf '%s\n' '[core]' 'compression = 0' '[user]' 'name = root' 'email = root@localhost' >"$ROOT/etc/gitconfig"
+}
+
+# as_root SCRIPT: like a pasted block, it goes on after a line has failed.
+as_root() {
+	limit chroot "$ROOT" env -i -C /root HOME=/root PATH=/opt:/usr/bin:/bin:/usr/sbin:/sbin bash -c "$1" </dev/null
+}
+
+# without_node SCRIPT: like as_root, while the mount and the data directory are missing.
+without_node() {
+	mount -t tmpfs -o ro tmpfs "$ROOT/mnt" && mount -t tmpfs -o ro tmpfs "$ROOT/var/lib/huffleraft" || return 1
+	as_root "$1"
+	umount "$ROOT/mnt" "$ROOT/var/lib/huffleraft"
+}
+
+# commands_of HEADING [N]: prints the commands of a block, whatever its prompts.
+commands_of() {
+	documented "$@" | sed 's/^# /one# /' >"$WORK/block" && grep -q . "$WORK/block" || return 1
+	awk '!/^one# / && !is_continued { next } { sub(/^one# /, ""); print; is_continued = /\\$/ }' "$WORK/block"
+}
+
+# search RUNNER: lists the copies of the secret that limit or as_nobody can read.
+search() {
+	"$1" grep -rlsF "$SECRET" "$ROOT/backup" "$ROOT/etc" "$ROOT/root" "$ROOT/srv" "$ROOT/var/backups" | grep .
+}
+
+# account_reads PATH...: succeeds if the account finds the secret in the mount.
+account_reads() {
+	as_nobody env -C "$MNT" grep -rlsF "$SECRET" "$@" | grep .
+}
+
+# ---- Copies -----------------------------------------------------------
+
+push_secret() {
+	as_root "git init -q --initial-branch main site && cd site && echo $SECRET >password &&
+		git add . && git commit -qm secret && git push -q /mnt/kv/site.git main"
+}
+
+# Each secret has mode 644, so only its directory protects it.
+plant_secrets() {
+	as_root "$(documented "Create the repository")" && push_secret &&
+		as_root "cd /mnt/kv && mkdir app db letsencrypt nginx www && chmod 700 * &&
+			for dir in app db letsencrypt nginx www; do echo $SECRET >\$dir/config; done" &&
+		as_root 'huffctl snapshot save /var/kv.snap' && ! account_reads . &&
+		stop_node && cp -a "$DATA" "$ROOT/var/lib/huffleraft/default" && start_node
+}
+
+collect() {
+	"$HUFFCTL" --help | grep -oP '^  \K[a-z]+' | xargs -n 1 "$HUFFCTL" help >"$WORK/help" &&
+		mkdir "$WORK/commands" &&
+		find "$DOCS" "$DOCS/../README.md" "$WORK/help" -type f ! -name '*.svg' \
+			-exec python3 -B "$DOCS/../tests/integration/lib/copy_commands.py" "$WORK/commands" {} +
+}
+
+# copies_privately SCRIPT
+copies_privately() {
+	reset_machine || return 1
+	case $1 in
+	*"snapshot export"*) ln -s /var/kv.snap "$ROOT/backup" && ln -s /var/kv.snap "$ROOT/root/kv.backup" ;;
+	esac
+	echo "$1"
+	as_root "$1"
+	echo "root reads:" && search limit && echo "the account reads:" && ! search as_nobody
+}
+
+# keeps_copies SCRIPT
+keeps_copies() {
+	before=$(search limit) && without_node "$1" && is "$before" search limit
+}
+
+scenario_copies() {
+	must "the mount has secrets" plant_secrets
+	must "the commands are collected" collect
+	found=$(find "$WORK/commands" -type f | wc -l)
+	check "$found commands copy files out of a node" test "$found" -ge "$COPY_COMMANDS"
+	for file in "$WORK"/commands/*; do
+		check "${file##*/} makes a copy that only root can read" copies_privately "$(cat "$file")"
+		check "${file##*/} keeps that copy when it is pasted again and fails" keeps_copies "$(cat "$file")"
+	done
+	# Its archive lacks the directory that protects the file.
+	check "the export of a single file from a backup is private" \
+		copies_privately "$(documented "Get files back" | sed 's, app |, app/config |,')"
+}
+
+# ---- Secrets in the mount ---------------------------------------------
+
+scenario_keys() {
+	must "the guide creates the directory" as_root "$(documented "Use it as a key-value store" | grep ^install)"
+	must "the application stores a secret" as_nobody sh -c "echo $SECRET | $ROOT/opt/huffctl put --mount $MNT app/password"
+	check "another account cannot read a key of the application" fails_with denied \
+		limit setpriv --reuid 4101 --regid 4101 --clear-groups cat "$MNT/app/password"
+}
+
+scenario_git() {
+	must "the repository is created for secrets" as_root "$(documented "Create the repository" | sed s/=022/=077/)"
+	must "a secret is pushed" push_secret
+	check "the push has imported the secret" holds "$MNT/site/password" "$SECRET"
+	check "the account reads the secret neither in the files nor in the repository" not account_reads .
+}
+
+# ---- An account's links -----------------------------------------------
+
+# Leaves app/config in /backup/old, and gives app to the account.
+export_config() {
+	as_root "install -d -o app -g app -m 750 /mnt/kv/app && echo old >/mnt/kv/app/config &&
+		huffctl snapshot save /backup/kv.snap && echo intact >/etc/config" &&
+		as_root "$(documented "Get files back")"
+}
+
+scenario_links() {
+	must "a file is exported" export_config
+	must "the account replaces the file with a link" as_nobody ln -sf /etc/config "$MNT/app/config"
+	check "the guide gets the file back" as_root "$(commands_of "Get files back" 2)"
+	check "root has not written through the link" holds "$ROOT/etc/config" intact
+	check "the mount has the old file" holds "$MNT/app/config" old
+	check "the directory keeps its owner and mode" is "65534 750" limit stat -c '%u %a' "$MNT/app"
+	must "the directory becomes a link" as_root 'rm -r /mnt/kv/app && ln -s /etc /mnt/kv/app'
+	as_root "$(commands_of "Get files back" 2)" >/dev/null 2>&1
+	check "root has not written through a link to a directory" holds "$ROOT/etc/config" intact
+}
+
+# ---- Failing lines ----------------------------------------------------
+
+scenario_token() {
+	must "the guide generates a token" as_root "$(documented Configure)"
+	token=$(cat "$ROOT/etc/huffleraft/token")
+	check "a second paste refuses to replace the token" fails_with "cannot overwrite" as_root "$(documented Configure)"
+	check "the token is unchanged" holds "$ROOT/etc/huffleraft/token" "$token"
+}
+
+scenario_history() {
+	demonstration=$(commands_of "Undo a mistake" | sed 's/sleep 3/true/')
+	must "root and the mount have a directory app" as_root \
+		'mkdir app /mnt/kv/app && echo own | tee app/hosts /mnt/kv/app/hosts'
+	must "the demonstration is pasted without a mount" without_node "${demonstration:?}
+		$(commands_of "Return to an earlier state")"
+	check "the demonstration keeps a local app" holds "$ROOT/root/app/hosts" own
+	as_root "$demonstration" >/dev/null 2>&1
+	check "the demonstration keeps an existing app in the mount" holds "$MNT/app/hosts" own
+
+	must "the mount has a file, but no secret" as_root 'rm -f /mnt/kv/cert && echo old >/mnt/kv/file'
+	revision=$(limit cat "$MNT/.revision")
+	must "the file changes" as_root 'echo new >/mnt/kv/file'
+	check "the removal of a missing secret fails" fails_with "cannot remove" as_root "$(commands_of "Remove a secret")"
+	check "the failed removal keeps the history" holds "$MNT/.rev/$revision/file" old
+}
+
+must "the test has a machine" create_machine
+[ $# != 0 ] || set -- copies keys git links token history
+for scenario; do
+	DATA=$WORK/$scenario.data
+	must "the machine is reset" reset_machine
+	must "a new node starts" start_node
+	"scenario_$scenario"
+	must "the node stops" stop_node
+done
+
+finish

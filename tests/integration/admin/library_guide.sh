@@ -21,16 +21,26 @@ start_program() {
 	launch_embedded_node 1 "$APP/data" "${1:-$(address_of 1)}" && is ok call wait
 }
 
-# follow HEADING [N]: runs that block in the program's directory. Node 2 is the learner.
+# follow HEADING [N]: runs that block in the program's directory.
 follow() (
-	documented "$@" >"$WORK/block" && cd "$APP" &&
+	cd "$APP" && follow_here "$@"
+)
+
+# Node 2 is the learner.
+follow_here() {
+	documented "$@" >"$WORK/block" &&
 		sed -i "s/10.0.0.1:8740/$(address_of 1)/; s/10.0.0.1:8741/$(address_of 2)/
 			s/^huffctl recover/& --yes/" "$WORK/block" &&
 		PATH=${HUFFCTL%/*}:$PATH limit sh -ex "$WORK/block"
-)
+}
 
 mount_learner() {
 	follow "Mount a learner" && LEARNER=$(cat "$APP/learner/LOCK") && track_pid "$LEARNER"
+}
+
+# stop_learner MOUNT
+stop_learner() {
+	limit fusermount3 -u "$1" && poll has_ended "$LEARNER" && untrack_pid "$LEARNER"
 }
 
 remove_learner() {
@@ -124,24 +134,25 @@ old_learner() {
 	launch_embedded_node 1 "$APP/data" "$(address_of 1)"
 	check "a restored program that meets the old learner explains the remedy" \
 		poll exits_with 0 "stop the old members and restart this node" call explain
-	must "the learner stops" eval 'limit fusermount3 -u "$APP/mnt" && poll has_ended "$LEARNER"'
+	must "the learner stops" stop_learner "$APP/mnt"
 	must "the program restarts" eval 'stop_embedded_node && start_program'
 	check "the restored program serves after that remedy" is v value_of key
-	untrack_pid "$LEARNER"
 	rm -r "$APP/learner"
 }
 
 # Runs the guide's command for root, and then its block in the directory that this has entered.
 mount_learner_of_root() (
 	prepare=$(grep -o 'install -D [^`]*' "$DOCS/use/library.md" | sed "s,/root/,$WORK/root/,g")
-	cd "$APP" && eval "${prepare:?}" && APP=$PWD && track_mount "$APP/mnt" && mount_learner
+	cd "$APP" && eval "${prepare:?}" && track_mount "$PWD/mnt" &&
+		follow_here "Mount a learner" && track_pid "$(cat learner/LOCK)"
 )
 
 root_learner() {
 	before=$(ls -A "$APP")
 	check "root mounts a learner" mount_learner_of_root
 	check "root's learner puts nothing into the program's directory" is "$before" ls -A "$APP"
-	must "root's learner stops" limit fusermount3 -u "$WORK/root/tools/mnt"
+	LEARNER=$(cat "$WORK/root/tools/learner/LOCK")
+	must "root's learner stops" stop_learner "$WORK/root/tools/mnt"
 }
 
 full_disk() {

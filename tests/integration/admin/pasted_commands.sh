@@ -18,6 +18,7 @@ for program in git rsync; do
 done
 
 umask 022
+SOURCE=${DOCS%/docs}
 ROOT=$WORK/root
 MNT=$ROOT/mnt/kv
 SECRET=the-planted-secret
@@ -97,8 +98,8 @@ plant_secrets() {
 collect() {
 	"$HUFFCTL" --help | grep -oP '^  \K[a-z]+' | xargs -n 1 "$HUFFCTL" help >"$WORK/help" &&
 		mkdir "$WORK/commands" &&
-		find "$DOCS" "$DOCS/../README.md" "$WORK/help" -type f ! -name '*.svg' \
-			-exec python3 -B "$DOCS/../tests/integration/lib/copy_commands.py" "$WORK/commands" {} +
+		find "$DOCS" "$SOURCE/README.md" "$WORK/help" -type f ! -name '*.svg' \
+			-exec python3 -B "$SOURCE/tests/integration/lib/copy_commands.py" "$WORK/commands" {} +
 }
 
 # copies_privately SCRIPT
@@ -163,7 +164,10 @@ scenario_links() {
 	check "root has not written through the link" holds "$ROOT/etc/config" intact
 	check "the mount has the old file" holds "$MNT/app/config" old
 	check "the directory keeps its owner and mode" is "65534 750" limit stat -c '%u %a' "$MNT/app"
-	must "the directory becomes a link" as_root 'rm -r /mnt/kv/app && ln -s /etc /mnt/kv/app'
+	must "the directory is removed" as_root 'rm -r /mnt/kv/app'
+	as_root "$(commands_of "Get files back" 2)" >/dev/null 2>&1
+	check "the file does not return into an open directory" not as_nobody cat "$MNT/app/config"
+	must "the directory becomes a link" as_root 'rm -rf /mnt/kv/app && ln -s /etc /mnt/kv/app'
 	as_root "$(commands_of "Get files back" 2)" >/dev/null 2>&1
 	check "root has not written through a link to a directory" holds "$ROOT/etc/config" intact
 }

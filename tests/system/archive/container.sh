@@ -109,7 +109,7 @@ run_on_restored_volume() (
 )
 
 recover_volume() (
-	EDIT="s,snapshot restore -,recover --yes,"
+	EDIT="s,snapshot restore -,recover --yes,; s, </backup.*,,"
 	limit podman stop huffleraft && follow "Back up a container" 2 && limit podman start huffleraft
 )
 

@@ -148,11 +148,18 @@ mount_learner_of_root() (
 )
 
 root_learner() {
+	if [ "$(id -u)" != 0 ]; then
+		skip "root's learner avoids the program's directory" "this needs root"
+		return
+	fi
 	before=$(ls -A "$APP")
-	check "root mounts a learner" mount_learner_of_root
+	chown 65534 "$APP"
+	check "root cannot start a learner in the program's directory" not follow "Mount a learner"
+	check "root mounts a learner in its own directory" mount_learner_of_root
 	check "root's learner puts nothing into the program's directory" is "$before" ls -A "$APP"
 	LEARNER=$(cat "$WORK/root/tools/learner/LOCK")
 	must "root's learner stops" stop_learner "$WORK/root/tools/mnt"
+	chown 0 "$APP"
 }
 
 full_disk() {

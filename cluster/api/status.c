@@ -46,7 +46,7 @@ static bool makes_unready(const struct problem *p,
 			  const struct node_status *status)
 {
 	if (p->kind == PROBLEM_DISK_FULL) {
-		/* This problem also stands for a log that cannot be written. */
+		/* disk-full hides a stalled Raft log, so test that too. */
 		return status->snapshot_unfit ||
 		       status->log_stall_ms >= HEALTH_SLOW_DISK_MS;
 	}
@@ -69,7 +69,9 @@ static void name_unreachable(struct node *node, struct err *reason)
 	}
 }
 
-/* Fills the empty struct err `out` on an error: -ETIMEDOUT, -EIO. */
+/*
+ * Errors, with a reason added to the empty struct err `out`: -ETIMEDOUT, -EIO.
+ */
 static int check_ready(struct node *node, void *out)
 {
 	const int rv = node_wait_serving(node, 0);
@@ -89,7 +91,7 @@ static int check_ready(struct node *node, void *out)
 			   "%s%s: ", reason->text[0] == '\0' ? "" : "; ",
 			   problem_keyword(p->kind));
 		if (p->kind == PROBLEM_ADDRESS_MISSING) {
-			/* Its detail is advice for a daemon. */
+			/* The problem's detail is advice for a daemon. */
 			err_append(
 				reason,
 				"this machine lacks the node's address %s, and may be a clone",
@@ -185,7 +187,7 @@ void huffle_status_sized(size_t out_size, struct huffle_node *node,
 {
 	struct huffle_status full;
 
-	/* A later version may put a field where this one has padding. */
+	/* Zero the padding too: a later version may put a field there. */
 	memset(&full, 0, sizeof(full));
 	(void)snprintf(full.state, sizeof(full.state), "stopped");
 	(void)with_node(node, read_status, &full);

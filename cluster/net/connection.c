@@ -146,7 +146,7 @@ static const char *address_for_log(const struct connection *c)
 
 void connection_refuse(struct connection *c, int error, const char *why)
 {
-	/* This node is still starting, or the two are connected already. */
+	/* Routine: this node is starting, or the two are connected already. */
 	const bool is_routine = error == EAGAIN || error == EALREADY;
 
 	logger_event(c->config.logger,
@@ -203,7 +203,10 @@ static struct tcp_config tcp_config_of(struct connection *c)
 	};
 }
 
-/* The last error alone misleads if the node listens on an earlier address. */
+/*
+ * Adds an address and its error to `tried`. Reporting only the last error would
+ * mislead if the remote node listens on an earlier address.
+ */
 static void note_failure(struct connection *c, const struct sockaddr *address,
 			 int error)
 {
@@ -356,7 +359,7 @@ struct connection *connection_dial(const struct connection_config *config,
 	if (c->lookup != NULL) {
 		c->deadline_ms = c->received_ms + CONNECTION_LOOKUP_MS;
 	}
-	/* timer_cb() takes the next step, so that no callback runs in here. */
+	/* Leave the next step to timer_cb(), so that no callback runs here. */
 	start_timer(c, c->lookup != NULL ? CONNECTION_ATTEMPT_MS : 0);
 	return c;
 }
@@ -474,7 +477,10 @@ static void answer_hello(struct connection *c) ON_LOOP
 	/* The reply echoes the dialler's purpose. */
 	c->own.purpose = c->purpose;
 	if (c->purpose == WIRE_CLIENT) {
-		/* Any release must see that a cluster exists; bootstrap.h. */
+		/*
+		 * Answer with the oldest version, so that every release can see
+		 * that a cluster exists (membership/bootstrap.h).
+		 */
 		c->own.version = WIRE_VERSION;
 	}
 	send_hello(c);
@@ -534,7 +540,7 @@ static void on_offer(struct connection *c, const struct wire_message *m) ON_LOOP
 {
 	int error = handshake_take_offer(c, m);
 
-	/* Also before a refusal, so that the dialler can log the reason. */
+	/* Send it even before refusing, so that the dialler can log why. */
 	if (!c->dialled) {
 		send_offer(c);
 	}
@@ -564,7 +570,7 @@ static void on_refused(struct connection *c, uint32_t error) ON_LOOP
 {
 	if (error == EPROTO && c->dialled && c->expected == WIRE_HELLO &&
 	    c->own.version == WIRE_VERSION_NEGOTIATED) {
-		/* Release 0.1.0 answers that version in this way. */
+		/* Release 0.1.0 refuses the newer HELLO with EPROTO. */
 		(void)passes(c, handshake_take_no_offer(c));
 	}
 	finish(c, error > 0 && error < 4096 ? (int)error : EPROTO, 0);
@@ -628,7 +634,10 @@ static size_t take_frame(struct connection *c, const uint8_t *bytes, size_t len,
 	struct wire_message m;
 	ptrdiff_t n;
 
-	/* Plain text behind the OFFER must not pass for decrypted text. */
+	/*
+	 * Refuse plain text that follows the OFFER, or it would be taken for
+	 * decrypted text.
+	 */
 	if (c->tls != NULL && !tls_is_established(c->tls)) {
 		connection_refuse(c, EPROTO, "unexpected message");
 		return 0;
@@ -692,7 +701,7 @@ static void decrypt(struct connection *c) ON_LOOP
 			begin_auth(c);
 		}
 		if (n > 0) {
-			/* Bytes that never form a record count as silence. */
+			/* Only a whole TLS record ends the silence. */
 			c->received_ms = uv_now(c->config.uv);
 			take_frames(c, plain, (size_t)n);
 		}

@@ -37,7 +37,7 @@
 
 enum {
 	CONNECTION_HANDSHAKE_MS = 5000, /* Starts after the name lookup. */
-	/* The resolver waits 5 seconds for each name server that is down. */
+	/* Long, as the resolver waits 5 s for each name server that is down. */
 	CONNECTION_LOOKUP_MS = 30000,
 	CONNECTION_LOOKUP_FAILED = ENXIO, /* Resolver errors have no errno. */
 	/* Timeout for each address of a name, except the last. */
@@ -106,7 +106,7 @@ struct handshake {
 	uint8_t hellos[WIRE_MAC];     /* A hash of both HELLOs. */
 	uint8_t transcript[WIRE_MAC]; /* Also covers the OFFERs so far. */
 	enum handshake_method method;
-	uint8_t token_id[WIRE_MAC]; /* Of the selected token. */
+	uint8_t token_id[WIRE_MAC]; /* The id of the selected token. */
 	/* The data of this node's OFFER. */
 	uint8_t more_token_ids[WIRE_TOKEN_IDS_MAX][WIRE_MAC];
 	bool toggles_cr; /* AUTH adds or drops a CR at the end of the token. */

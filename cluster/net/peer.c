@@ -129,7 +129,11 @@ static void on_peer_lost(struct peers *peers, struct peer *peer, int error)
 	release_if_unused(peer);
 }
 
-/* Data that went on arriving would make this node look like its own clone. */
+/*
+ * Closes a silent connection with a reset. Otherwise its queued data could
+ * still reach the peer, which would take this node's next connection for a
+ * clone's.
+ */
 static void drop_silent(struct peers *peers, struct peer *peer) ON_LOOP
 {
 	connection_reset(peer->connection);
@@ -183,7 +187,10 @@ static int arbitrate(struct peers *peers, struct peer *peer,
 		/* A member was invited at a second address: not a clone. */
 		return EALREADY;
 	}
-	/* A clone keeps trying. A lone attempt may have been the member's. */
+	/*
+	 * Only repeated attempts show a clone. A single one may have come from
+	 * the member itself.
+	 */
 	if (peer->contested_ms == 0 ||
 	    now_ms(peers) - peer->attempt_ms >= PEERS_DUPLICATE_MS ||
 	    strcmp(peer->contender, c->hello.address) != 0) {
@@ -340,7 +347,8 @@ static void count_drop(struct peers *peers, const struct connection *c,
 
 /*
  * Counts the inbound connections that have come exactly as far in the handshake
- * as this one. One from the same host outweighs all from other hosts.
+ * as this one. A connection from the same host weighs as much as a full list of
+ * others.
  */
 static unsigned count_alike(const struct peers *peers,
 			    const struct inbound *inbound)
@@ -477,7 +485,7 @@ static void send_clock(struct connection *c, bool is_answer,
 		.clock = {is_answer, asked_us, wall_ms()},
 	};
 
-	/* Behind queued data, the frame would measure the queue. */
+	/* Send only on an empty queue, or the frame would measure the queue. */
 	if (c != NULL && c->negotiates && !connection_has_unsent(c)) {
 		connection_send(c, &m, NULL);
 	}
@@ -516,13 +524,16 @@ static bool may_adopt(const struct peers *peers, const struct connection *c)
 	return own == 0 || own == c->hello.cluster_id;
 }
 
-/* Handles the answer to a dial, if the peer has a connection. See hello_cb. */
+/* Handles the HELLO of a second connection to a peer. Returns as hello_cb. */
 static int on_second_hello(struct peers *peers, struct peer *peer) ON_LOOP
 {
 	if (!is_silent(peers, peer->connection, PEERS_STALE_MS)) {
 		return -EALREADY;
 	}
-	/* The peer may still hear the old one, and would refuse the new one. */
+	/*
+	 * Reset the old connection first. If the peer still heard it, the peer
+	 * would refuse the new one.
+	 */
 	drop_silent(peers, peer);
 	return 0;
 }
@@ -940,7 +951,10 @@ static void timer_cb(uv_timer_t *timer)
 			continue;
 		}
 		count_traffic(peer);
-		/* A closed port shows that the process ended, not the link. */
+		/*
+		 * Forget the breaks if the port is closed: then the process has
+		 * ended, and the link is not at fault.
+		 */
 		if (peer->error == -ECONNREFUSED ||
 		    now_ms(peers) - peer->break_ms >= PEERS_BREAKS_KEPT_MS) {
 			peer->breaks = 0;
@@ -1058,7 +1072,7 @@ void peers_isolate(struct peers *peers, int error)
 	peers_refuse_new(peers, error);
 	for (size_t i = 0; i < PEERS_MAX && error != 0; i++) {
 		peers_refuse(peers, peers->slots[i].id, (uint32_t)error);
-		peers->slots[i].error = 0; /* The cause is on this side. */
+		peers->slots[i].error = 0; /* The peer is not at fault. */
 	}
 }
 

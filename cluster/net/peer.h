@@ -12,16 +12,18 @@
  * ended.
  *
  * TCP doubles its pause after each loss, so a connection stays silent long
- * after its link has returned. A node therefore dials beside a connection that
- * has been silent for PEERS_STALE_MS, anew at each tick, and keeps the one that
- * delivers first. That is the old one if the link or the peer is merely slow.
+ * after its link has returned. When a connection has been silent for
+ * PEERS_STALE_MS, a node therefore dials a second one, anew at each tick, and
+ * keeps whichever delivers first. The old one wins if the link or the peer is
+ * merely slow.
  *
  * A second connection with a member's id never replaces a live one, because it
  * may come from a copy of that member's data directory (duplicate.h).
  *
  * The module also handles connections that do not belong to a peer: handshakes
  * in progress, invitations to join a cluster, and clients with a membership
- * request. Their number is limited, and a flood of them evicts its own kind.
+ * request. Their number is limited, and during a flood the most common kind is
+ * evicted first.
  */
 #pragma once
 
@@ -49,7 +51,10 @@ enum {
 	PEERS_RETRY_MAX_MS = 1000,
 	PEERS_DIAL_DELAY_MS = 500, /* The higher id waits this long to dial. */
 	PEERS_INBOUND_MAX = 64,    /* Beyond this, one is evicted. */
-	/* Breaks end with the write that caused them; a user looks later. */
+	/*
+	 * How long broken connections stay counted. They stop once the write
+	 * that caused them ends, and a user looks only later.
+	 */
 	PEERS_BREAKS_KEPT_MS = 5 * 60 * 1000,
 	PEERS_CLIENT_IDLE_MS = 120000,
 	PEERS_DROP_LOG_MS = 1000, /* Rate limit for logging drops. */
@@ -100,12 +105,12 @@ struct peer {
 	/* The term of its last PING on this connection, or 0. */
 	uint64_t term;
 	bool has_status;   /* STATUS has arrived on this connection. */
-	bool has_settings; /* SETTINGS has, too. */
+	bool has_settings; /* SETTINGS has arrived too. */
 	struct wire_settings settings;
 	struct wire_check check; /* Its last CHECK, or zeros. */
 	/* When a second connection first competed with this one, or 0. */
 	uint64_t contested_ms;
-	uint64_t attempt_ms;       /* When one last did. */
+	uint64_t attempt_ms;       /* When one last competed. */
 	char contender[WIRE_TEXT]; /* The address of that connection's node. */
 	/* What `address` resolved to when last reached, or AF_UNSPEC. */
 	struct sockaddr_storage resolved;
@@ -204,7 +209,7 @@ struct peers {
 	void *invited_ctx;
 	struct connection *probe;  /* To an address whose node id is unknown. */
 	struct connection *client; /* Opened by peers_request(). */
-	bool client_was_answered;  /* By its node, and not by the network. */
+	bool client_was_answered;  /* The node answered; no network error. */
 	struct wire_member request;
 	peers_answer_cb answer_cb;
 	void *answer_ctx;
@@ -295,9 +300,9 @@ int peers_invite(struct peers *peers, const char *address, peers_invited_cb cb,
 void peers_cancel_invite(struct peers *peers) ON_LOOP;
 
 /*
- * Connects to `address` as a client and sends a membership request.
- * Errors: -EBUSY if another request is in flight. Through cb: those of
- * peers_invite(), or the error in the answer.
+ * Connects to `address` as a client and sends a membership request. Errors:
+ * -EBUSY if another request is in flight, or this node is isolated or stopping.
+ * Through cb: those of peers_invite(), or the error in the answer.
  */
 int peers_request(struct peers *peers, const char *address,
 		  const struct wire_member *request, peers_answer_cb cb,

@@ -664,7 +664,10 @@ static bool is_stale(struct invalidator *inv, const struct cache_record *record)
 	return rv != 0 || inode.ino != target;
 }
 
-/* Schedules a retry. `error` is 0 if the path led to another directory. */
+/*
+ * Schedules a retry. `error` is 0 if the helper's path led to another
+ * directory.
+ */
 static void retry_later(struct invalidator *inv, struct cache_record *record,
 			int error) REQUIRES(inv->lock)
 {

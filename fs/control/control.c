@@ -54,7 +54,7 @@ static void complete_address(const char *address, char out[ADDRESS_MAX])
 }
 
 /*
- * Returns the n of the inode numbers above for a member's `name` in .join: the
+ * Returns n (see the top of this file) for a member's `name` in .join: the
  * FNV-1a hash of its address, and two bits for the spelling (with "learner@",
  * or without the port). Each spelling needs its own inode, because the kernel
  * allows a directory only one name.

@@ -17,8 +17,8 @@
 enum {
 	DEPTH_MAX = 64, /* The bits in txn_scan.arrays. */
 	/*
-	 * Bounds the commas and brackets, and so Jansson's memory. A valid step
-	 * has at most 12 of them.
+	 * Bounds the commas and opening brackets, and so Jansson's memory. A
+	 * valid step has at most 12 of them.
 	 */
 	ITEMS_MAX = 32 * TRANSACTION_STEPS_MAX,
 	DEFAULT_MODE = 0644,

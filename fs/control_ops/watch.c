@@ -474,7 +474,7 @@ static int open_revision(struct request *r)
 	/*
 	 * With -o cache, keep store_revision() instead of reading the database.
 	 * The database may already have a change whose invalidation is not yet
-	 * listed in backlog.h.
+	 * in the backlog (fs/cache/backlog.h).
 	 */
 	int rv = fs->options->cache_s > 0
 			 ? 0

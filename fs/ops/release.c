@@ -254,7 +254,10 @@ void fs_op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct fs *fs = fs_of_req(req);
 	struct handle *handle = handle_find(&fs->files, fi->fh);
 
-	/* A handle that a crashed daemon opened counts as read-only. */
+	/*
+	 * A handle that a crashed daemon opened counts as read-only, because it
+	 * can no longer write.
+	 */
 	page_cache_release(&fs->page_cache, ino,
 			   handle != NULL ? fi->flags : O_RDONLY);
 	reply_status(req, 0);

@@ -177,9 +177,9 @@ void requests_fini(struct requests *requests);
 void requests_attach(struct requests *requests, struct node *node);
 
 /*
- * Returns the mount's shared state. Every handler needs that state, so the
- * first call for a kernel request also starts to time the request for the
- * metrics.
+ * Returns the mount's shared state. A handler can reach no other request
+ * without that state, so its first call is for its own request, and also starts
+ * to time that request for the metrics.
  */
 struct requests *requests_of(fuse_req_t req);
 

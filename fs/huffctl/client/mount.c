@@ -23,7 +23,9 @@
 
 enum {
 	CANDIDATES_MAX = 64,
-	/* The time for a short call, such as reading .status. */
+	/*
+	 * The time limit of a short call. A daemon needs far less for .status.
+	 */
 	ANSWER_MS = 10 * 1000,
 	PROBE_MS = 1000, /* How often a long call probes .status. */
 };

@@ -15,7 +15,10 @@
 /* Leaves room for the longest token in UTF-16, with white space. */
 enum { FILE_MAX = 4 * TOKEN_MAX };
 
-/* Converts UTF-16 with a byte order mark, if it has only ASCII characters. */
+/*
+ * Converts UTF-16 with a byte order mark to ASCII in place, unless it has other
+ * characters. Returns the new length.
+ */
 static size_t narrow(uint8_t *bytes, size_t len)
 {
 	size_t high; /* The position of a character's high byte. */
@@ -60,7 +63,7 @@ static size_t blank_len(const uint8_t *bytes, size_t len)
 	return 0;
 }
 
-/* Works in place, and returns the new length. */
+/* Does the work of token_trim() in place, and returns the new length. */
 static size_t trim(uint8_t *bytes, size_t len)
 {
 	bool in_line = false; /* This line has had a visible character. */

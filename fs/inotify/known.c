@@ -1,7 +1,8 @@
 /*
- * Implements known.h. Creating, linking or renaming an inode raises its
- * revision. So the kernel may have cached an event's new name only if a reply
- * has shown the inode with at least that event's revision.
+ * Implements known.h. Revisions show whether the kernel may have cached the
+ * name that an event gave to an inode. Creating, linking or renaming an inode
+ * raises its revision, so the name can be cached only if a reply has shown the
+ * inode with at least the event's revision.
  */
 #include "fs/inotify/known.h"
 
@@ -72,7 +73,10 @@ bool known_add(struct known *known, const struct inode *inode,
 	bool repeats;
 
 	mutex_lock(&known->files->lock);
-	/* Fail a thread's LOOKUP only once, in case the helper has died. */
+	/*
+	 * Refuse a LOOKUP of the hidden name, so that the kernel repeats it.
+	 * Refuse the same thread only once, in case the helper has died.
+	 */
 	repeats = use.tid != known->hidden.repeated_tid &&
 		  use.parent == known->hidden.parent &&
 		  inode->ino == known->hidden.ino;
@@ -217,10 +221,10 @@ size_t known_list(struct known *known, uint64_t **out)
 }
 
 /*
- * Returns true if the name that the inode got at `revision` may be in use. A
- * cached directory keeps its mounts and working directories when it moves. So a
- * directory also counts as in use if it had another name before, or if another
- * directory may have moved into it.
+ * Returns true if the name that the inode got at `revision` may be in use.
+ * Mounts and working directories move along with a cached directory. A
+ * directory therefore also counts as in use if it had another name before, or
+ * if another directory may have moved into it.
  */
 static bool is_held(const struct known *known, const struct known_inode *record,
 		    uint64_t revision) REQUIRES(known->files->lock)

@@ -195,7 +195,10 @@ int expiry_check(const struct delta *delta, const struct inode *inode,
 	return 0;
 }
 
-/* Also deletes a stored attribute of the same name, which would hide it. */
+/*
+ * Also deletes a stored extended attribute with the setting's name, which would
+ * hide the setting.
+ */
 int expiry_put(struct delta *delta, uint64_t ino, struct record_expiry setting)
 {
 	struct record_expiry expiry = get_record(delta, ino);

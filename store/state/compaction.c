@@ -27,7 +27,7 @@ enum {
 	BACKOFF_MS_MIN = 30 * 1000,
 	BACKOFF_MS_MAX = 3600 * 1000,
 	STUCK_MS = 3000, /* See note_progress(). */
-	/* Space for the log and for a flush during a compaction. */
+	/* Space for the Raft log and for a flush during a compaction. */
 	CONCURRENT_BYTES = 64 * 1024 * 1024,
 	/* Largest deferred backlog: one maximum-size file and a margin. */
 	BACKLOG_BYTES = STORE_VALUE_BYTES + STORE_VALUE_BYTES / 8,
@@ -36,10 +36,16 @@ enum {
 	/* Free space needed for lenient mode, and for deferring compaction. */
 	LENIENT_GIB = 4,
 	DEFER_GIB = 8,
-	/* Bytes per millisecond for each level-0 file left below the limit. */
+	/*
+	 * The write rate limit, in bytes per millisecond, for each level-0 file
+	 * by which the backlog is below DB_LENIENT_FILES.
+	 */
 	RATE_PER_FILE = 256,
 	RATE_MIN = 4096,
-	/* A listing passes this many tombstones in a few milliseconds. */
+	/*
+	 * Fewer deleted names are not worth a compaction: a listing passes this
+	 * many tombstones in a few milliseconds.
+	 */
 	DELETED_NAMES_MIN = 16 * 1024,
 };
 
@@ -76,7 +82,10 @@ static bool has_space(struct store *store, const struct database *database,
 	       space_needed(store, bytes) + MARGIN_BYTES;
 }
 
-/* After a flush runs out of space, RocksDB refuses even deletions. */
+/*
+ * The check comes before the flush, because RocksDB refuses even deletions once
+ * a flush has run out of space.
+ */
 int compaction_check_flush_space(struct store *store, struct database *database)
 {
 	struct err err;
@@ -198,9 +207,10 @@ int store_flush(struct store *store, uint64_t *index)
 }
 
 /*
- * Returns whether to wait for old read views to close. Deleted data that a view
- * pins is expensive to reclaim later (DB_COMPACT_ALL). Deletions and readers
- * may never pause, so only the views that were open at the first attempt count.
+ * Returns whether to wait for old read views to close, because deleted data
+ * that a view pins is expensive to reclaim later (DB_COMPACT_ALL). Only the
+ * views that were open at the first attempt count, or constant deletions and
+ * readers could make the wait endless.
  */
 static bool waits_for_view(struct database *database)
 {
@@ -247,10 +257,10 @@ static bool has_much_garbage(struct store *store, struct db *db)
 }
 
 /*
- * Returns whether a manual compaction is likely to fit. A deferred backlog is
- * rewritten in one piece, and at best all deleted data lies in it. The live
- * part of a backlog from before the restart is unknown, so the compaction is
- * attempted.
+ * Returns whether a manual compaction is likely to fit on the disk. A deferred
+ * backlog is rewritten in one piece, and the estimate assumes the best case,
+ * that all deleted data lies in it. A backlog from before the restart does not
+ * count, because its live part is unknown.
  */
 static bool has_reclaim_space(struct store *store,
 			      const struct database *database)
@@ -299,8 +309,9 @@ static bool compact(struct database *database, enum family family,
 }
 
 /*
- * Runs the compaction. Returns false if it failed, or if a newer view may have
- * pinned data that was deleted during the wait.
+ * Runs the manual compaction. Returns false if it failed, or if an open view
+ * may still pin data that was deleted while waits_for_view() waited for older
+ * views.
  */
 static bool reclaim(struct store *store, struct database *database)
 {
@@ -403,7 +414,10 @@ void store_compact_names(struct store *store)
 	database_unref(store, database);
 }
 
-/* Takes the larger of two estimates, since deleted_blocks restarts at 0. */
+/*
+ * Takes the larger of two estimates, because deleted_blocks counts only the
+ * deletions since the database was opened.
+ */
 uint64_t store_reclaimable(struct store *store)
 {
 	struct database *database = database_ref(store);

@@ -57,9 +57,9 @@ static bool restrict_to_parent_access(struct item *top, int root,
 }
 
 /*
- * Returns whether the item is deployed. Editors' own files are not, or typing
- * would reload the service: Vim's swap file, and the link with which Emacs, joe
- * and mcedit lock a file.
+ * Returns whether the item is deployed. Vim's swap file, and the link with
+ * which Emacs, joe and mcedit lock a file, are left out, because typing in an
+ * editor would otherwise reload the service.
  */
 static bool is_copied(const struct item *it)
 {
@@ -163,7 +163,7 @@ struct list stage_load_base(const struct list *staged)
 	return base;
 }
 
-/* Returns how many paths of the base the tree lacks. */
+/* Counts the paths that are in `base` but not in `tree`. */
 static size_t count_removed(const struct list *base, const struct list *tree)
 {
 	size_t n = 0;
@@ -216,7 +216,7 @@ static bool has_visible_files(const struct list *tree)
 	return false;
 }
 
-/* Refuses the changes that only a reset may make. */
+/* Refuses the changes that only a reset (huffctl deploy add) may make. */
 static void refuse_unsafe_changes(const struct deployment *d,
 				  const struct list *base,
 				  const struct list *staged,
@@ -311,7 +311,7 @@ static void redirect_link(const struct deployment *d, struct item *it,
 	it->hash = item_hash(it, AT_FDCWD, link_path);
 }
 
-/* Puts the file into `new`, and sets its hash. */
+/* Puts the file into the directory WORK_NEW, and sets its hash. */
 static void fetch(const struct deployment *d, const struct list *staged,
 		  struct item *it)
 {
@@ -331,7 +331,10 @@ static void fetch(const struct deployment *d, const struct list *staged,
 	}
 }
 
-/* Marks and fetches a file, and any parents that the local directory lacks. */
+/*
+ * Marks a file as due for an update (deployment.h, rule 2), and fetches it.
+ * Does the same for any parents that the local directory lacks.
+ */
 static void make_due(const struct deployment *d, const struct list *staged,
 		     const struct list *local, struct item *it)
 {

@@ -1,9 +1,9 @@
 /*
  * The "source" of a plan (plan.h): the tree that it is to produce. The source
- * is read whole before anything is compared, so one with any error changes
- * nothing.
+ * is read whole before anything is compared, so an error anywhere in it leaves
+ * the mount unchanged.
  *
- * It lives in a child process, whose exit frees it. The functions fill
+ * The source lives in a child process, whose exit frees it. The functions fill
  * source->err when they fail.
  */
 #pragma once
@@ -49,8 +49,9 @@ struct source_file {
 	uint32_t past_links;
 	int64_t ctime_ns;
 	/*
-	 * For the planner: the file's first name that exists in the mount, or
-	 * else its first name; and how many of its names share that inode.
+	 * The rest is for the planner. `first` is the file's first name that
+	 * exists in the mount, or else its first name. `links_found` counts the
+	 * file's names that have the same inode there as `first`.
 	 */
 	struct source_name *first;
 	uint32_t links_found;
@@ -79,10 +80,14 @@ struct source_name {
 	struct xattr_edit *xattr_edits;
 	uint64_t ino; /* The inode here after the edits so far, or 0. */
 	enum source_action action;
-	bool old_expires;    /* `old` expires. It stays false in an import. */
-	bool is_modified;    /* ACTION_MAKE only stands in for an overwrite. */
-	bool entries_change; /* Edits in this directory change its mtime. */
-	bool is_cycle_checked; /* For reuse.c. */
+	bool old_expires; /* `old` expires. An import never sets this. */
+	/*
+	 * ACTION_MAKE replaces a file that cannot be overwritten, so the plan
+	 * lists it as modified.
+	 */
+	bool is_modified;
+	bool entries_change;   /* Edits in this directory change its mtime. */
+	bool is_cycle_checked; /* break_cycle() has visited this name. */
 	bool is_written;       /* The edits so far include its action. */
 	char path[];           /* Relative to the mount's root, which is "". */
 };
@@ -100,7 +105,7 @@ struct source {
 	struct source_inode *spared; /* See source_spare(). */
 	uint64_t files_n;
 	uint64_t files_max;
-	uint64_t bytes; /* Of the regular files; see admit.h. */
+	uint64_t bytes; /* The regular files' total size; see admit.h. */
 	uint64_t bytes_max;
 	uint64_t file_bytes_max;
 	uint64_t free_bytes_min; /* What the spool must leave free, or 0. */
@@ -125,7 +130,11 @@ int source_read_past(struct source *source);
 int source_read_one(struct source *source, uint64_t tree, const char *path,
 		    struct source_file **out);
 
-/* Like cursor_enter(), in .rev. If the tree is not kept, returns "". */
+/*
+ * Changes the working directory into a tree of .rev, and returns the name to
+ * use for `path` in system calls (cursor.h). If the tree is not kept, returns
+ * "", with which any call fails.
+ */
 const char *source_enter(struct source *source, uint64_t tree,
 			 const char *path);
 

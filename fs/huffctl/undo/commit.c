@@ -39,7 +39,7 @@ struct page {
 
 struct commit {
 	struct planner *planner;
-	const char *path; /* Of the database. */
+	const char *path; /* The database's path. */
 	/* After this revision, all changes of the database are writes. */
 	uint64_t only_writes_after;
 	int journal;
@@ -47,7 +47,7 @@ struct commit {
 	uint32_t page_size;
 	uint32_t pages_n;     /* The pages in the database's file. */
 	uint32_t old_pages_n; /* The pages before the transaction. */
-	struct page *pages;   /* By number, from 1. */
+	struct page *pages;   /* Indexed by page number, from 1. */
 	bool is_unreadable;
 };
 
@@ -153,7 +153,11 @@ static bool mark_saved(struct commit *c)
 			if (n <= c->pages_n && c->pages[n].saved_at == 0) {
 				c->pages[n].saved_at = at + 4;
 			}
-			at += 4 + c->page_size + 4; /* With the checksum. */
+			/*
+			 * A record has the page's number, contents and
+			 * checksum.
+			 */
+			at += 4 + c->page_size + 4;
 		}
 		if (at >= size) {
 			return left == 0;
@@ -239,9 +243,9 @@ static bool any_differs(struct commit *c, int before, uint32_t first,
 }
 
 /*
- * Returns true if, for some n, the nth write from the end has reached the nth
- * highest page (commit.h). Moves c->database back by one version for each
- * write.
+ * Returns true if the last write has reached the highest page that the commit
+ * must write, or the write before it the second highest, and so on (commit.h).
+ * Moves c->database back by one version for each write.
  */
 static bool match_last_writes(struct commit *c, uint32_t last_page)
 {

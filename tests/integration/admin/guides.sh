@@ -50,8 +50,8 @@ text_of() {
 		adding_before "See what changed" use/history.md <<-'END'
 			# huffctl log --summary --until 9 /mnt/kv
 			9     2026-12-26T09:31:43  n1  root      1 modified: cert
-			6..8  2026-12-26T09:31:40  n1  root      3 deleted in app: hosts, config
-			2..5  2026-12-26T09:31:37  n1  root      4 created in .: cert, app
+			6..8  2026-12-26T09:31:40  n1  root      3 deleted in demo: hosts, config
+			2..5  2026-12-26T09:31:37  n1  root      4 created in .: cert, demo
 		END
 		;;
 	tutorial) cat "$DOCS/tutorial.md" ;;
@@ -104,7 +104,7 @@ text_of() {
 			# exec 3<>.watch
 			# echo "from $next" >&3
 			# read -r revision op path <&3; echo "$op $path"
-			create app/config.new
+			create demo/config.new
 			# exec 3<&-
 		END
 		;;

@@ -153,6 +153,9 @@ root_learner() {
 		return
 	fi
 	before=$(ls -A "$APP")
+	chmod g+w "$APP"
+	check "root cannot start a learner where a group can write" not follow "Mount a learner"
+	chmod g-w "$APP"
 	chown 65534 "$APP"
 	check "root cannot start a learner in the program's directory" not follow "Mount a learner"
 	check "root mounts a learner in its own directory" mount_learner_of_root

@@ -183,13 +183,13 @@ scenario_token() {
 
 scenario_history() {
 	demonstration=$(commands_of "Undo a mistake" | sed 's/sleep 3/true/')
-	must "root and the mount have a directory app" as_root \
-		'mkdir app /mnt/kv/app && echo own | tee app/hosts /mnt/kv/app/hosts'
+	must "root and the mount have directories of the same name" as_root \
+		'mkdir demo /mnt/kv/demo && echo own | tee demo/hosts /mnt/kv/demo/hosts'
 	must "the demonstration is pasted without a mount" without_node "${demonstration:?}
 		$(commands_of "Return to an earlier state")"
-	check "the demonstration keeps a local app" holds "$ROOT/root/app/hosts" own
+	check "the demonstration keeps a local directory" holds "$ROOT/root/demo/hosts" own
 	as_root "$demonstration" >/dev/null 2>&1
-	check "the demonstration keeps an existing app in the mount" holds "$MNT/app/hosts" own
+	check "the demonstration keeps an existing directory in the mount" holds "$MNT/demo/hosts" own
 
 	must "the mount has a file, but no secret" as_root 'rm -f /mnt/kv/cert && echo old >/mnt/kv/file'
 	revision=$(limit cat "$MNT/.revision")

@@ -49,12 +49,13 @@ must "one machine boots" boot_machine 1
 check "a machine that boots alone after a power cut serves the volume" serves 1 8081 restarted
 
 check "a machine stops sharing the volume" follow_docs 1 "Stop sharing the volume"
-must "the local copy changes" run 1 'echo local >/srv/www/local.html; echo shared >/mnt/kv/www/local.html'
+check "the container serves the copied files" serves 1 8081 restarted
+must "the local copy changes" run 1 'echo local >/srv/www/index.html'
 must "the block is pasted again" on 1 sh -c "$(documented "Stop sharing the volume")"
-check "a second paste keeps the local files" is local on 1 cat /srv/www/local.html
+check "a second paste keeps the local files" is local on 1 cat /srv/www/index.html
 must "that machine uninstalls huffleraft" on 1 /archive/install.sh --uninstall
-check "the container serves its copy without huffleraft" serves 1 8081 restarted
+check "the container serves its copy without huffleraft" serves 1 8081 local
 must "that machine reboots" eval 'shut_down 1 && boot_machine 1'
-check "the container starts at a boot without huffleraft" serves 1 8081 restarted
+check "the container starts at a boot without huffleraft" serves 1 8081 local
 
 finish

@@ -90,7 +90,8 @@ static int next_line(struct log_reader *reader, struct history *history,
 static ssize_t read_lines(struct request *r, struct log_reader *reader)
 {
 	const enum log_file_form form =
-		control_file_of(&fs_of(r)->control, r->ino)->arg;
+		(enum log_file_form)control_file_of(&fs_of(r)->control, r->ino)
+			->arg;
 	struct history *history;
 	size_t used = 0;
 	int rv = history_open(&history, fs_of(r)->store);

@@ -144,7 +144,7 @@ check "one member is left" sees 1 1 1
 check "it stays for its files" exits_with 1 "huffctl snapshot save" leave 1
 check "they are saved" eval 'on 1 huffctl snapshot save - >"$WORK/backup"'
 check "uninstalling says that it is still a member" exits_with 0 "huffctl leave" \
-	run 1 '/huffleraft-*/install.sh --uninstall'
+	run 1 '/root/huffleraft-*/install.sh --uninstall'
 
 # ---- Total loss
 

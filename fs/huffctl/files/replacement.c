@@ -661,7 +661,7 @@ static int store_value(const struct replacement *r, const struct target *t,
 	const int locked = has_been_locked(t);
 	int rv = locked;
 
-	if (locked == 0 || !fits_in_place(r, &t->st)) {
+	if (locked == 0 || (locked > 0 && !fits_in_place(r, &t->st))) {
 		return replace(r, t, locked > 0);
 	}
 	if (locked > 0) {

@@ -490,7 +490,7 @@ TEST(rejected_entries_are_repeated_once_the_logs_match, FIXTURE)
 	append(f, FIRST + 1, 2);
 	receive_result(f, FIRST - 1, FIRST + 1);
 	append(f, FIRST - 1, HELD);
-	receive_result(f, 0, 0); /* Only a sign of life. */
+	receive_result(f, 0, 0); /* It acknowledges nothing. */
 	append(f, FIRST - 1, HELD);
 	assert_int_equal(f->sent[1].n + f->sent[2].n, 0);
 	receive_result(f, FIRST - 1, 0);

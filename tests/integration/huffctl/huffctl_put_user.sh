@@ -202,7 +202,7 @@ check "put gives up if each attempt finds the key removed" exits_with 75 "keep c
 check "a put that has given up leaves the value" holds "$LEADER" new
 must "a locked key has two links" eval 'new_leader && limit ln "$LEADER" "$OWN/third"'
 # shellcheck disable=SC2086 # A list of words.
-check "put fails if it cannot read whether a key has been locked" not \
+check "put fails if it cannot read whether a key has been locked" exits_with 1 "Input/output error" \
 	limit strace -f -o /dev/null -e inject=fgetxattr:error=EIO:when=1 $AS_USER huffctl put "$LEADER" never
 check "that put leaves the value" holds "$LEADER" old
 

@@ -17,7 +17,7 @@
  *
  * WRITE, SETATTR, TRUNCATE, SETXATTR and REMOVEXATTR can change an orphan. On
  * every node, their stored result then has 0 as its code, inode and value.
- * Installing a snapshot deletes all orphans.
+ * Installing a snapshot deletes all orphans, but see undo_keeps_orphan().
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -17,7 +17,9 @@
  *
  * WRITE, SETATTR, TRUNCATE, SETXATTR and REMOVEXATTR can change an orphan. On
  * every node, their stored result then has 0 as its code, inode and value.
- * Installing a snapshot deletes all orphans, but see undo_keeps_orphan().
+ *
+ * Installing a snapshot deletes all orphans, except for those of the sender
+ * whose deletion must wait for disk space (undo_keeps_orphan()).
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -327,4 +329,17 @@ void orphan_unload(struct store *store)
 		DL_DELETE(store->orphans, orphan);
 		orphan_free(store, orphan);
 	}
+}
+
+void orphan_replace(struct store *store, struct store *fresh)
+{
+	orphan_unload(store);
+	store->orphans = fresh->orphans;
+	fresh->orphans = NULL;
+	mutex_lock(&store->orphan_lock);
+	store->orphans_by_ino = fresh->orphans_by_ino;
+	mutex_unlock(&store->orphan_lock);
+	fresh->orphans_by_ino = NULL;
+	atomic_store(&store->orphan_bytes, atomic_load(&fresh->orphan_bytes));
+	atomic_store(&store->orphan_inodes, atomic_load(&fresh->orphan_inodes));
 }

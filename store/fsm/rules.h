@@ -285,6 +285,11 @@ void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less);
 int orphan_load(struct store *store);
 /* Frees the sweep queue. */
 void orphan_unload(struct store *store);
+/*
+ * Drops the orphans of `store`, whose descriptors then get ESTALE, and moves
+ * those of `fresh` there.
+ */
+void orphan_replace(struct store *store, struct store *fresh);
 
 /* ---- Locks ---------------------------------------------------------- */
 

@@ -659,14 +659,16 @@ static int store_value(const struct replacement *r, const struct target *t,
 		{0},
 	};
 	const int locked = has_been_locked(t);
-	int rv = locked;
+	int rv;
 
-	if (locked == 0 || (locked > 0 && !fits_in_place(r, &t->st))) {
-		return replace(r, t, locked > 0);
+	if (locked < 0) {
+		return locked == -ENOENT || locked == -ESTALE ? -EAGAIN
+							      : locked;
 	}
-	if (locked > 0) {
-		rv = change_in_place(r, t);
+	if (!locked || !fits_in_place(r, &t->st)) {
+		return replace(r, t, locked);
 	}
+	rv = change_in_place(r, t);
 	if (rv == -ETXTBSY) {
 		return replace(r, t, true);
 	}

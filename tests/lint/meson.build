@@ -24,7 +24,14 @@ test(
   timeout: 900,
 )
 
-test('runs', files('runs.sh'), args: meson.project_build_root(), suite: 'lint', timeout: 900)
+test(
+  'runs',
+  files('runs.sh'),
+  args: meson.project_build_root(),
+  suite: 'lint',
+  priority: 1, # It is slow, and would run alone at the end.
+  timeout: 900,
+)
 
 # On all sources these lints and clang-tidy are slow, so they have a suite of their own.
 foreach name : ['format', 'headers', 'shell']

@@ -643,6 +643,12 @@ static int replace(const struct replacement *r, const struct target *t,
 	return rv == -EEXIST && flags != 0 ? -ECANCELED : rv;
 }
 
+/* Turns the error for a key that was removed meanwhile into -EAGAIN. */
+static int again_if_removed(int rv)
+{
+	return rv == -ENOENT || rv == -ESTALE ? -EAGAIN : rv;
+}
+
 static int store_value(const struct replacement *r, const struct target *t,
 		       struct err *err)
 {
@@ -662,8 +668,7 @@ static int store_value(const struct replacement *r, const struct target *t,
 	int rv;
 
 	if (locked < 0) {
-		return locked == -ENOENT || locked == -ESTALE ? -EAGAIN
-							      : locked;
+		return again_if_removed(locked);
 	}
 	if (!locked || !fits_in_place(r, &t->st)) {
 		return replace(r, t, locked);
@@ -672,10 +677,10 @@ static int store_value(const struct replacement *r, const struct target *t,
 	if (rv == -ETXTBSY) {
 		return replace(r, t, true);
 	}
-	if (rv == -ENOENT || rv == -ESTALE || rv == -ECANCELED) {
+	if (rv == -ECANCELED) {
 		return -EAGAIN;
 	}
-	return explain(r, reasons, rv, err);
+	return explain(r, reasons, again_if_removed(rv), err);
 }
 
 /* Errors: -EAGAIN the key was removed or changed first, and others. */

@@ -287,7 +287,7 @@ int orphan_load(struct store *store);
 void orphan_unload(struct store *store);
 /*
  * Drops the orphans of `store`, whose descriptors then get ESTALE, and moves
- * those of `fresh` there.
+ * those of `fresh` to `store`.
  */
 void orphan_replace(struct store *store, struct store *fresh);
 

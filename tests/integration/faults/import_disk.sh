@@ -1,8 +1,6 @@
 #!/bin/sh
 #
 # Checks that neither an import nor its temporary copy fills the node's disk.
-#
-# Usage: import_disk.sh [large]      large adds a history above its automatic limit.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -129,19 +127,18 @@ must "a large file is removed" limit rm "$D/new"
 must "the disk has too little room to import it" leave_free 200
 check "a revert is not refused" elsewhere limit "$HUFFCTL" revert --dry-run --to "$BEFORE" "$D"
 
-if [ "${1:-}" = large ]; then
-	must "the disk has room again" leave_free 2000
-	for i in $(seq 16); do
-		must "a file is written" poll limit dd if=/dev/urandom of="$D/$i" bs=1M count=20
-	done
-	BEFORE=$(limit cat "$MNT/.revision")
-	must "the files are removed" limit rm -r "$D"
-	must "the history takes them" poll not history_at_most $((300 << 20))
-	must "a third of the disk is free" fallocate -l "$(($(df --output=avail -B1M "$DISK" | tail -n 1) - 700))M" "$DISK/other"
-	head -c 450M /dev/zero >"$S/large"
-	check "a copy that would cost a large history is refused" both_refused "set TMPDIR"
-	check "the history keeps all removed files" is 16 in_shell sh 'cksum "$1"/[0-9]* | wc -l' "$MNT/.rev/$BEFORE/dir"
-fi
+# A history above its automatic limit.
+must "the disk has room again" leave_free 2000
+for i in $(seq 16); do
+	must "a file is written" poll limit dd if=/dev/urandom of="$D/$i" bs=1M count=20
+done
+BEFORE=$(limit cat "$MNT/.revision")
+must "the files are removed" limit rm -r "$D"
+must "the history takes them" poll not history_at_most $((300 << 20))
+must "a third of the disk is free" fallocate -l "$(($(df --output=avail -B1M "$DISK" | tail -n 1) - 700))M" "$DISK/other"
+head -c 450M /dev/zero >"$S/large"
+check "a copy that would cost a large history is refused" both_refused "set TMPDIR"
+check "the history keeps all removed files" is 16 in_shell sh 'cksum "$1"/[0-9]* | wc -l' "$MNT/.rev/$BEFORE/dir"
 
 check "the node stops" stop_cluster
 finish

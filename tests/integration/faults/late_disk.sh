@@ -6,7 +6,8 @@
 #
 # Usage: late_disk.sh STRIDE [SCENARIO...]
 #
-# A start or a command is tried with a mount at every STRIDE-th of its steps.
+# The scenarios `starting` and `offline` mount the disk at every STRIDE-th step of a start
+# or a command. The others ignore STRIDE.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"

@@ -3,19 +3,12 @@
 # Stops `huffctl recover` and `huffctl snapshot restore` at each call that changes
 # a file, with SIGKILL and with a full disk. The directory must then be as before,
 # finished, or refused by the daemon, and another run must succeed.
-#
-# Usage: recover_killed.sh [SYSTEM_CALL...]   With arguments, only SIGKILL is used.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/backup_lib.sh"
 
 need_fuse
 strace -o /dev/null true || skip_all "strace cannot trace here"
-FAULTS=signal=KILL
-if [ $# = 0 ]; then
-	FAULTS="$FAULTS error=ENOSPC"
-	set -- mkdir link rename unlink rmdir write pwrite64 sendfile fsync fdatasync
-fi
 OLD=$WORK/old
 
 # with_fault CALL FAULT N ARGUMENT...: runs huffctl with a fault at the Nth call.
@@ -120,8 +113,8 @@ check "its files are exported" save_output "$WORK/expected.tar" ctl export --dat
 
 for command in recover restore; do
 	TRIED=0
-	for fault in $FAULTS; do
-		for call in "$@"; do
+	for fault in signal=KILL error=ENOSPC; do
+		for call in mkdir link rename unlink rmdir write pwrite64 sendfile fsync fdatasync; do
 			check "$command survives $fault at each $call" \
 				at_each_form "$command" "$call" "$fault"
 		done

@@ -8,7 +8,7 @@
 SOURCES=(CHANGELOG.md LICENSE README.md cluster debian docs examples fs
 	meson.build meson_options.txt packaging store)
 # shellcheck disable=SC2034 # The sourcing script reads it.
-TEST_SOURCES=(.ci .clang-format .clang-tidy .shellcheckrc CONTRIBUTING.md tests)
+TEST_SOURCES=(.ci .clang-format .clang-tidy .github .shellcheckrc CONTRIBUTING.md tests)
 
 # copy_sources DIR [PATH...]: keeps the files' times, so that a build can be incremental.
 copy_sources() {

@@ -14,13 +14,14 @@ rerun_as_user() {
 	cp "$0" "$home/lib"
 	[ -z "${HUFFLERAFT:-}" ] || cp "$HUFFLERAFT" "$home/huffleraft"
 	[ -z "${HUFFCTL:-}" ] || cp "$HUFFCTL" "$home/huffctl"
+	[ -z "${TOOLS:-}" ] || cp "$TOOLS"/*.so "$home"
 	chmod 755 "$home"
 	chown 65534:65534 "$home/tmp"
 	mknod -m 666 "$home/fuse" c 10 229 2>/dev/null || return 0
 	# shellcheck disable=SC2016 # The inner shell expands it.
 	unshare -m sh -c 'mount --bind "$0/fuse" /dev/fuse &&
 		exec setpriv --reuid 65534 --regid 65534 --clear-groups \
-			env HOME="$0/tmp" TMPDIR="$0/tmp" \
+			env HOME="$0/tmp" TMPDIR="$0/tmp" TOOLS="$0" \
 			HUFFLERAFT="$0/huffleraft" HUFFCTL="$0/huffctl" sh "$@"' \
 		"$home" "$home/lib/$(basename "$0")" "$@"
 	exit

@@ -15,9 +15,9 @@ cd "$1"
 
 step base "$release"
 copy_base_for_tests system
-# As with a mirror that has no backports, an update fails if a source names them.
+# As with a mirror that has no backports, an update that names them fails, and lacks their lists.
 sed -i /backports/d system/etc/apt/sources.list
-echo 'APT::Update::Pre-Invoke { "! grep -r backports /etc/apt/sources.list.d"; };' \
+echo 'APT::Update::Post-Invoke { "! rm /var/lib/apt/lists/*backports* 2>/dev/null"; };' \
 	>system/etc/apt/apt.conf.d/no-backports
 copy_sources system/srv/huffleraft "${TEST_SOURCES[@]}"
 inside system 'apt-get -qq update

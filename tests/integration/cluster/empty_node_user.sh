@@ -18,7 +18,8 @@ must "a cluster of two starts" start_cluster 2
 must "a member stops" stop_node_of 2
 rm -r "$WORK/d2"
 
-printf SLOW >"$SLOWSYNC" # A commit takes longer than the old cluster waits between its calls.
+# Slow the node's Raft log, so that the old cluster dials it before its first commit.
+printf SLOW >"$SLOWSYNC"
 launch_node 2 --bootstrap
 must "the old cluster dials the node before its first commit" poll grep other-cluster "$WORK/n2.log"
 rm "$SLOWSYNC"

@@ -21,7 +21,7 @@ rerun_as_user() {
 	# shellcheck disable=SC2016 # The inner shell expands it.
 	unshare -m sh -c 'mount --bind "$0/fuse" /dev/fuse &&
 		exec setpriv --reuid 65534 --regid 65534 --clear-groups \
-			env HOME="$0/tmp" TMPDIR="$0/tmp" TOOLS="$0" \
+			env HOME="$0/tmp" TMPDIR="$0/tmp" TOOLS="${TOOLS:+$0}" \
 			HUFFLERAFT="$0/huffleraft" HUFFCTL="$0/huffctl" sh "$@"' \
 		"$home" "$home/lib/$(basename "$0")" "$@"
 	exit

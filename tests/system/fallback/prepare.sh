@@ -15,7 +15,8 @@ cd "$1"
 
 step base "$release"
 copy_base_for_tests system
-# As with a mirror that has no backports, an update that names them fails, and lacks their lists.
+# Imitate a mirror without backports: if apt-get update fetches their package lists,
+# the hook deletes the lists and makes the update fail.
 sed -i /backports/d system/etc/apt/sources.list
 echo 'APT::Update::Post-Invoke { "! rm /var/lib/apt/lists/*backports* 2>/dev/null"; };' \
 	>system/etc/apt/apt.conf.d/no-backports

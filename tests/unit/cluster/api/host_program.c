@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -97,11 +98,11 @@ static int list_members(void)
 
 static void back_up(void)
 {
-	FILE *file = tmpfile();
-	const int rv = huffle_backup(node, fileno(file));
+	const int fd = memfd_create("backup", MFD_CLOEXEC);
+	const int rv = huffle_backup(node, fd);
 
 	CHECK(rv == 0 || rv == -EINTR || rv == -EROFS);
-	(void)fclose(file);
+	(void)close(fd);
 }
 
 /* Goes on calling while the process exits. */

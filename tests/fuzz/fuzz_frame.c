@@ -16,6 +16,9 @@
 
 enum { REPAIR = 1 << 0, HANDSHAKE = 1 << 1, SEED_MAX = 1024 };
 
+/* The length of a SETTINGS frame that ends before avoids_leadership. */
+enum { OLD_SETTINGS_LEN = WIRE_HEADER + 57 };
+
 /* Decodes the entries and checks that none extends beyond the frame. */
 static size_t take_entries(struct wire_message *m, struct entry **entries)
 {
@@ -37,8 +40,15 @@ static void compare(const struct wire_message *m, struct entry *const *entries,
 {
 	struct wire_frame again = wire_encode(m, entries);
 
-	CHECK(again.len == len);
-	CHECK(memcmp(again.bytes, frame, len) == 0);
+	if (m->type == WIRE_SETTINGS && len == OLD_SETTINGS_LEN) {
+		/* The encoder appends that flag, which changes the header. */
+		CHECK(again.len == len + 1 && again.bytes[len] == 0);
+		CHECK(memcmp(again.bytes + WIRE_HEADER, frame + WIRE_HEADER,
+			     len - WIRE_HEADER) == 0);
+	} else {
+		CHECK(again.len == len);
+		CHECK(memcmp(again.bytes, frame, len) == 0);
+	}
 	free(again.bytes);
 }
 

@@ -1,5 +1,6 @@
 /*
- * Fuzzes the wire codec: every decoded frame must encode to the same bytes.
+ * Fuzzes the wire codec: a decoded frame must encode to the same bytes, except
+ * that an old SETTINGS frame gains the field that it lacked.
  *
  *   0  1  flags: REPAIR fixes checksums, HANDSHAKE applies the non-peer limit
  *   1     a stream of frames
@@ -16,7 +17,7 @@
 
 enum { REPAIR = 1 << 0, HANDSHAKE = 1 << 1, SEED_MAX = 1024 };
 
-/* The length of a SETTINGS frame that ends before avoids_leadership. */
+/* Releases up to 0.13.0 send SETTINGS without avoids_leadership. */
 enum { OLD_SETTINGS_LEN = WIRE_HEADER + 57 };
 
 /* Decodes the entries and checks that none extends beyond the frame. */
@@ -41,7 +42,7 @@ static void compare(const struct wire_message *m, struct entry *const *entries,
 	struct wire_frame again = wire_encode(m, entries);
 
 	if (m->type == WIRE_SETTINGS && len == OLD_SETTINGS_LEN) {
-		/* The encoder appends that flag, which changes the header. */
+		/* The header differs, because the body is one byte longer. */
 		CHECK(again.len == len + 1 && again.bytes[len] == 0);
 		CHECK(memcmp(again.bytes + WIRE_HEADER, frame + WIRE_HEADER,
 			     len - WIRE_HEADER) == 0);

@@ -8,9 +8,9 @@ archive_tests = {
   'container': ['container.sh', isolated],
   'debian13_data': ['debian13_data.sh', [on_debian, 'trixie']],
   'sources': ['sources.sh', isolated],
-  # Built on Debian 12, release 0.14.0 has the RocksDB and the libfuse of its archive.
-  'reload': ['../../integration/admin/reload_rolling.sh', isolated, ['2', '0.14.0']],
-  'upgrade': ['../../integration/upgrades/upgrade.sh', isolated, ['0.14.0']],
+  # Built on Debian 12, release 0.15.0 has the RocksDB and the libfuse of its archive.
+  'reload': ['../../integration/admin/reload_rolling.sh', isolated, ['2', '0.15.0']],
+  'upgrade': ['../../integration/upgrades/upgrade.sh', isolated, ['0.15.0']],
 }
 archive_bin = '@0@/release/work/amd64/result/huffleraft-@1@-linux-amd64/root/usr/local/bin'.format(
   meson.project_build_root(),

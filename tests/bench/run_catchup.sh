@@ -61,7 +61,7 @@ load=$!
 track_pid "$load"
 poll writing >"$OUTPUT" || fail "the writers did not start"
 reset_peak "$leader"
-: >"$WORK/n$leader.log" # Ignore earlier transfers.
+clear_logs "$WORK/n$leader.log" # Ignore earlier transfers.
 launch_node 3
 poll sent >"$OUTPUT" || fail "no snapshot was sent"
 wait "$load"

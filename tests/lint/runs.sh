@@ -192,15 +192,17 @@ meson test -C "$1" --no-rebuild --list --suite lint --suite unit --suite sim --s
 	diff - "$work/default" || fail "exclude_suites in tests/meson.build must list the long suites"
 
 # .ci/run must run each quick test once.
-! grep -oE '"suite": \["huffleraft:(unit|sim|shell)"[^]]*' "$work/tests" |
-	grep -vE ':(unit|fuzz|sim|shell)", "huffleraft:(core|extra)"$' ||
+grep -oE '"suite": \["huffleraft:(unit|sim|shell)"[^]]*' "$work/tests" >"$work/quick" ||
+	fail "meson lists no quick test"
+! grep -vE ':(unit|fuzz|sim|shell)", "huffleraft:(core|extra)"$' "$work/quick" ||
 	fail "each quick test must be in either core or extra"
 
 # Nothing would test a script without a test, or a part that no night runs. The test
 # mixed_rocksdb exists only with the RocksDB of Debian 12.
 grep -o 'integration/[a-z_0-9/]*\.sh' "$work/tests" | sort -u >"$work/scripts"
-! printf '%s\n' tests/integration/*/*.sh | grep -v -e /lib/ -e /mixed_rocksdb |
-	grep -vFf "$work/scripts" || fail "no test runs these scripts"
+printf '%s\n' tests/integration/*/*.sh | grep -v -e /lib/ -e /mixed_rocksdb >"$work/present" ||
+	fail "there is no integration test"
+! grep -vFf "$work/scripts" "$work/present" || fail "no test runs these scripts"
 if [ -d .github ]; then
 	seq 0 6 | xargs -n 1 .github/parts.sh >"$work/week"
 	for part in $parts; do

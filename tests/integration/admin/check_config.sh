@@ -60,7 +60,7 @@ check "the argument" shows "mountpoint = $WORK/pids # argument" "$WORK/pids"
 export HUFFLERAFT_READ_MODE=lease
 check "a variable" shows "read-mode = lease # HUFFLERAFT_READ_MODE"
 unset HUFFLERAFT_READ_MODE
-check "the token is not printed" not grep "$SECRET" "$WORK/shown"
+check "the token is not printed" hides "$SECRET" "$WORK/token" "$WORK/shown"
 check "nothing was created" not test -e "$DATA" -o -e "$WORK/log"
 
 track_mount "$MNT"

@@ -50,5 +50,5 @@ has_not_grown() {
 check "the data directory has not grown" has_not_grown
 check "no daemon is left" not pgrep -f -- "--data-dir $DATA"
 
-check "the other nodes stop" stop_cluster
+[ "$NODES" = 1 ] || check "the other nodes stop" stop_cluster
 finish

@@ -35,9 +35,10 @@ must "the machine has a node" start_node --keep-mount
 must "huffctl finds that node by itself" limit "$HUFFCTL" status
 check "huffctl in a test does not find the machine's node" \
 	exits_with 1 "no huffleraft file system" limit "$ISOLATED" "$HUFFCTL" reload
-# shellcheck disable=SC2086 # A list of words.
-check "a test sees no configuration, unit, data or backup of the machine" \
-	is "" limit "$ISOLATED" sh -c 'cat "$@" 2>/dev/null; true' sh $INSTALLED /etc/fstab
+for file in $INSTALLED; do
+	check "a test does not see the machine's $file" fails_with "No such file" limit "$ISOLATED" cat "$file"
+done
+check "a test does not see the machine's node in /etc/fstab" is "" limit "$ISOLATED" cat /etc/fstab
 check "the machine's node stays mounted" has_state leader
 
 for capability in sys_admin net_admin; do

@@ -126,7 +126,7 @@ etcd_dump() {
 refuses_keys() {
 	reason=$1
 	shift
-	etcd_dump /a "$@" | exits_with 1 "$reason" load refused && not limit test -e /mnt/kv/app/refused
+	etcd_dump /a "$@" | exits_with 1 "$reason" load refused && is_absent /mnt/kv/app/refused
 }
 
 # The output of etcdctl 3.4.
@@ -185,7 +185,7 @@ check "the guide's script refuses a directory outside the mount" loads 1 "not in
 must "a link exists" limit ln -s db /mnt/kv/app/link
 for key in /.txn /other /app/db /app/counter/x /app/link /app/link/host; do
 	check "the guide's script refuses $key in the mount's root" \
-		eval 'etcd_dump /app/a "$key" | exits_with 1 "nothing was stored" load .. && not limit test -e /mnt/kv/app/a'
+		eval 'etcd_dump /app/a "$key" | exits_with 1 "nothing was stored" load .. && is_absent /mnt/kv/app/a'
 done
 check "etcd's keys keep their paths, with or without a leading slash" \
 	eval 'etcd_dump /app/a app/b | load .. && limit cat /mnt/kv/app/a /mnt/kv/app/b'

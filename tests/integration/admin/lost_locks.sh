@@ -51,7 +51,7 @@ check "the new lock is listed as held" lists "^holds .* new$"
 check "the new lock does not count as lost" has_lost 2
 kill "$POSIX" "$FLOCK" "$!"
 check "the metric returns to 0 when the programs end" poll has_lost 0
-check "doctor then names no lost lock" not eval 'ctl_on 3 doctor | grep "lost its lock"'
+check "doctor then names no lost lock" lacks "lost its lock" doctor_output ctl_on 3 doctor
 check "the nodes stop" stop_cluster
 
 finish

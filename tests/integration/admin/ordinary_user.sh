@@ -60,6 +60,8 @@ if ! grep -q '^user_allow_other' /etc/fuse.conf; then
 		refuses 1 "needs user_allow_other" -o allow_other
 	check "the directory is covered by a dead mount again" \
 		fails_with "Transport endpoint is not connected" limit ls "$MNT"
+else
+	skip "fusermount3 refuses an option" "/etc/fuse.conf has user_allow_other"
 fi
 check "an option that needs root is refused" \
 	refuses 1 "need root" -o nosymfollow

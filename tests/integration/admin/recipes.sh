@@ -47,7 +47,7 @@ test_registry() {
 	check "a watcher sees that" prints registry "delete services/web/n3$"
 	check "the others renew theirs" poll has_renewed
 	check "the other instances stop" eval 'ends_on service1 TERM 0 && ends_on service2 TERM 0'
-	check "without leaving entries" is "" instances
+	check "the stopped instances leave no entry" is "" limit ls "$WORK/m1/services/web"
 	check "the watcher stops" ends_on registry TERM 143
 	check "a relative FILE is refused" exits_with 2 "absolute" \
 		limit env -C "$WORK" "$EXAMPLES/register-service.sh" healthy1 web1:80 false

@@ -29,7 +29,9 @@ run_cases() {
 	check "$3: the programs end" \
 		limit "$CONTINUITY" "$1" "$MNT" "$WORK/m3" "$target" "$WORK" "${4:-}"
 	let_start
-	for case in $("$CONTINUITY" "$1"); do
+	cases=$("$CONTINUITY" "$1")
+	must "$3: there are cases" test -n "$cases"
+	for case in $cases; do
 		check "$3: $(echo "$case" | tr _ ' ')" is ok cat "$WORK/$case.result"
 	done
 }

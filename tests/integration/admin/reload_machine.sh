@@ -154,9 +154,9 @@ check "a wrong token fails the reload" is_cut_off 2
 check "a wrong token fails the next reload too" is_cut_off 2
 all_fail() {
 	configure 2 wrong2 "request-timeout = 20s" "election-timeout = 300ms"
-	is "" timeout 300 sh -c 'for i in 1 2 3 4 5; do
-		"$1" reload "$2" 2>/dev/null && echo succeeded &
-	done; wait' sh "$HUFFCTL" "$(pid_of 2)"
+	is "1 1 1 1 1" timeout 300 sh -c 'for i in 1 2 3 4 5; do
+		{ "$1" reload "$2" >&2; echo "$?"; } &
+	done | xargs' sh "$HUFFCTL" "$(pid_of 2)"
 }
 [ $# = 0 ] || check "a wrong token fails reloads that wait for each other" all_fail
 check "the mount goes on" limit ls "$WORK/m2/.stale"

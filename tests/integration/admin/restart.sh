@@ -60,6 +60,9 @@ check "the other key is there" holds "$MNT/key2" v2
 if printf '6.5\n%s\n' "$(uname -r)" | sort -C -V; then
 	check "there is one mount, not two" \
 		is 1 grep -cF " $MNT " /proc/self/mountinfo
+else
+	check "at most the dead mount stays below the new one" \
+		test "$(grep -cF " $MNT " /proc/self/mountinfo)" -le 2
 fi
 
 mkdir "$WORK/mnt2"

@@ -92,8 +92,9 @@ rotate_token() {
 	check "all drop the old one" rolls_out run_documented "Rotate the token" 4
 	check "its connections have ended" poll has_logged "no longer accepted" 1
 	check "it is rejected" is_rejected --cluster-token-file "$WORK/old"
-	check "no log has a token" not grep -F -e "first secret" \
-		-f "$WORK/etc1/token" "$WORK"/n?.log
+	check "no log has the old token" hides "first secret" "$WORK/old" "$WORK"/n?.log
+	check "no log has the new token" \
+		hides "$(sed 's/[+]/[+]/g' "$WORK/etc1/token")" "$WORK/etc1/token" "$WORK"/n?.log
 }
 
 # issue DIRECTORY: issues and installs a certificate of that directory's CA.

@@ -50,6 +50,11 @@ try_write() {
 	! limit mkdir "$WORK/m$DRAWN/w$SEED" || echo "w$SEED" >>"$WORK/written"
 }
 
+# Each attempt during the kills may fail, and has_written needs a name to look for.
+writes_last() {
+	limit mkdir -p "$WORK/m1/last" && echo last >>"$WORK/written"
+}
+
 has_written() {
 	while read -r name; do
 		limit stat "$WORK/m$1/$name" >/dev/null || return 1
@@ -71,11 +76,11 @@ form_with_kills() {
 		victim=$DRAWN
 	done
 	# shellcheck disable=SC2046 # A list of words.
-	is_one_cluster $(seq "$SIZE") && has_written "$victim"
+	is_one_cluster $(seq "$SIZE") && poll writes_last && has_written "$victim"
 }
 
 begin_round() {
-	stop_cluster && rm -rf "$WORK"/d? && : >"$WORK/written" || return 1
+	stop_any_nodes && rm -rf "$WORK"/d? && : >"$WORK/written" || return 1
 	[ ! -e "$WORK/n1.log" ] || mv "$WORK/n1.log" "$WORK/n1-$round.log"
 }
 

@@ -147,7 +147,7 @@ late() {
 		poll is_cached "$M2/late" || return 1
 	# Ask for atime, which a read invalidates, to force a request.
 	hold_back "$1" stat -c '%s %X' "$M2/late/key" || return 1
-	in_shell sh 'echo and more >>"$1/late/key"' "$M1"
+	in_shell sh 'echo and more >>"$1/late/key"' "$M1" || fail_at_finish "the append has failed"
 	release_reply || return 1
 	size=$(stat -c %s "$M1/late/key")
 	echo "then: $(cat "$WORK/late"), now: $size"

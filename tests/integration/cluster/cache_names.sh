@@ -67,7 +67,7 @@ check "the tmpfs is unmounted" limit umount "$M2/e/sub"
 # ---- A directory that the helper cannot reach ---------------------------
 
 is_gone_for_resident() {
-	not limit stat "/proc/$RESIDENT/cwd/hidden" >/dev/null 2>&1
+	is_absent "/proc/$RESIDENT/cwd/hidden"
 }
 check "a file is cached in the working directory" cache_new_file e/cwd/hidden
 check "a tmpfs covers the directory" limit mount -t tmpfs tmpfs "$M2/e/cwd"

@@ -46,7 +46,7 @@ check "the third has the earlier value" holds "$M3/old" before
 # describes_member I J STATE: checks node J's directory in node I's .join.
 describes_member() {
 	dir="$WORK/m$1/.join/$(address_of "$2")"
-	[ "$(limit cat "$dir/id")" = "$(status_field "$2" id)" ] &&
+	is_same "$(status_field "$2" id)" limit cat "$dir/id" &&
 		[ "$(limit cat "$dir/role")" = voter ] &&
 		[ "$(limit cat "$dir/state")" = "$3" ] &&
 		[ "$(limit cat "$dir/match")" -ge "$COMMITTED" ] &&

@@ -16,8 +16,7 @@ echo "a secret of another cluster" >"$WORK/wrong"
 
 # The relay alters a byte of this write, which must arrive intact all the same.
 survives_alteration() {
-	: >"$WORK/n1.log"
-	: >"$WORK/n2.log"
+	clear_logs "$WORK"/n[12].log
 	: >"$WORK/alter"
 	replicates "$(seq -s , 2000)" >/dev/null && [ ! -e "$WORK/alter" ] &&
 		grep -q 'connection-refused.*decryption failed' "$WORK"/n[12].log &&
@@ -88,7 +87,7 @@ check "they stop" stop_cluster
 must "two nodes start with a token" \
 	start_relayed 2 --cluster-token-file "$WORK/token"
 check_encrypted token
-check "the token is not visible" not grep -a "a secret" "$WORK/traffic"
+check "the token is not visible" hides "a secret" "$WORK/token" "$WORK/traffic"
 check "another token is rejected" is_rejected "tokens do not match" \
 	--cluster-token-file "$WORK/wrong"
 check "a node without a token is rejected" is_rejected "no token"

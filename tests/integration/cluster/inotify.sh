@@ -41,7 +41,7 @@ check "another file is created" raises 'echo 4 >d/f' "CREATE d/f;$(written d/f)"
 check "a rename replaces that name" raises_late 'mv d/f "d/g h"' : \
 	"MOVED_FROM d/f;$(renamed "d/g h")"
 check "an editor's rename to a backup is no deletion" raises 'mv "d/g h" backup' "MOVED_FROM d/g h"
-check "that name is gone" not limit stat "$M2/d/g h"
+check "that name is gone" is_absent "$M2/d/g h"
 must "the file returns" eval 'on_node 1 "mv backup \"d/g h\"" && take_events'
 check "delete" raises 'rm "d/g h"' "DELETE d/g h"
 check "symlink" raises 'ln -s /etc d/link' "CREATE d/link"
@@ -61,7 +61,7 @@ check "a local transaction is made" on_node 2 \
 check "it raises events" is "CREATE d/t;$(written d/t)" take_events
 check "a file that is already gone" raises_late 'echo >d/tmp; rm d/tmp' : \
 	"CREATE d/tmp;DELETE d/tmp"
-check "it leaves no name behind" not limit stat "$M2/d/tmp"
+check "it leaves no name behind" is_absent "$M2/d/tmp"
 check "a burst of writes is made" before_replay \
 	'for i in $(seq 20); do echo $i >d/t; done'
 check "it is merged into one or two" eval \

@@ -27,7 +27,7 @@ must "node 2 joins" node_serves 2
 
 # A new mount has no watches.
 remount() {
-	stop_node_of 2 && : >"$NODE_LOG" && launch_node 2 && node_serves 2
+	stop_node_of 2 && clear_logs "$NODE_LOG" && launch_node 2 && node_serves 2
 }
 
 # Each check has new files, which node 2 creates, so that they raise no event.
@@ -176,6 +176,8 @@ if [ "$(uname -m)" = x86_64 ]; then
 		check "a $bits-bit program's watch by int 0x80 sees a write" \
 			alone sees "$WRITE" i386 "$M2/d" "$bits"
 	done
+else
+	skip "a watch by int 0x80 sees a write" "this needs amd64"
 fi
 
 # The daemon may inspect only the programs that have no more capabilities.

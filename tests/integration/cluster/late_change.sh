@@ -82,7 +82,7 @@ interrupt_calls() {
 # Nodes 1 and 2 never time out.
 start_five() {
 	CALLS=
-	heal && stop_cluster && rm -rf "$WORK"/d[1-5] &&
+	heal && stop_any_nodes && rm -rf "$WORK"/d[1-5] &&
 		start_cluster 2 --election-timeout 30s || return 1
 	for node in 3 4 5; do
 		join_node "$node" --election-timeout 700ms || return 1

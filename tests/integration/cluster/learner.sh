@@ -92,7 +92,7 @@ launch_node 3
 check "it repairs itself from a snapshot" poll grep -q repaired "$WORK/n3.log"
 check "the repaired node is still a learner" poll has_role 3 3 learner
 check "at the same cluster version" \
-	is "$(status_field 1 cluster-version)" status_field 3 cluster-version
+	is_same "$(status_field 1 cluster-version)" status_field 3 cluster-version
 check "it stops" stop_node_of 3
 mv "$WORK/d3" "$WORK/d5"
 launch_node 5

@@ -68,7 +68,7 @@ check "with no name server, the last address still works" restart $((3 - dialler
 
 check "both restart with no name server" restart_both --request-timeout 3s
 blames_lookup() {
-	[ -e "$WORK/m1/.status" ] && ! limit ls "$WORK/m1" 2>/dev/null &&
+	[ -e "$WORK/m1/.status" ] && refuses_reads 1 &&
 		limit grep -q "name lookup failed" "$WORK/m1/.error"
 }
 check ".error blames the lookup" poll blames_lookup

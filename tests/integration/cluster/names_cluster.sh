@@ -51,8 +51,8 @@ exec 3<"$M3/file" 4<>"$M3/fifo"
 check "both are removed while they are open" limit rm "$M2/file" "$M2/fifo"
 # The daemon has to assume that a FIFO is open while the kernel caches its name.
 # These lookups make the kernels drop it.
-check "the other nodes see the removal" \
-	limit test ! -e "$M1/fifo" -a ! -e "$M2/fifo"
+check "node 1 sees the removal" is_absent "$M1/fifo"
+check "node 2 sees the removal" is_absent "$M2/fifo"
 check "nodes that do not have them open free their inodes" \
 	poll uses_at_most_inodes "$before"
 check "where it is open, the file can be read" is value limit cat <&3

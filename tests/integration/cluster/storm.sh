@@ -74,7 +74,7 @@ for i in $(seq "$NODES"); do
 done
 [ "$NODES" = 1 ] || check "it is the same on all" same tree
 # Only root can remount.
-[ "$(id -u)" != 0 ] || check "no orphan inode is left" no_orphan_is_left
+check_as_root "no orphan inode is left" no_orphan_is_left
 check "all stop" stop_cluster
 for i in $(seq "$NODES"); do
 	check "the database of node $i is consistent" \

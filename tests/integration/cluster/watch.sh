@@ -63,8 +63,7 @@ check "the metrics count the watcher" \
 check "it is ended" kill "$AT_ONE"
 check "the metrics no longer count an ended watcher" \
 	poll limit grep -qx "huffleraft_watchers 0" "$M1/.metrics"
-check ".watch and .revision are not listed" not in_shell sh \
-	'ls -a "$1" | grep -e watch -e revision' "$M1"
+check ".watch and .revision are not listed" lacks "watch|revision" limit ls -a "$M1"
 check ".revision cannot be written" \
 	fails_with "Permission denied" in_shell sh 'echo 1 >"$1"' "$M1/.revision"
 

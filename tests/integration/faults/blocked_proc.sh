@@ -86,7 +86,7 @@ done
 
 must "two nodes start" start_cluster 2
 check "close returns without a write" blocked 6 'open(key, "w").close()'
-check "the truncation commits" poll limit test ! -s "$WORK/m1/k5"
+check "the truncation commits" poll is 0 limit stat -c %s "$WORK/m1/k5"
 check "the log has one warning" \
 	poll is 1 grep -c 'caller-not-inspectable.*timed out' "$WORK/n2.log"
 check "pread returns the newest value" blocked 6 '

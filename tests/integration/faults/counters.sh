@@ -28,13 +28,14 @@ find_leader() {
 }
 
 repeated_numbers() {
-	sed -n 's/^ok //p' "$WORK/numbers" | sort | uniq -d
+	has_counted 1 && sed -n 's/^ok //p' "$WORK/numbers" | sort | uniq -d
 }
 
 # Only a call that a kill has cut off may have taken a number without saying so.
-lost_numbers() {
-	cut -d ' ' -f 2 "$WORK/numbers" >"$WORK/taken"
-	seq "$(limit cat "$WORK/m1/counter")" | grep -vxFf "$WORK/taken" || true
+has_lost_numbers() {
+	cut -d ' ' -f 2 "$WORK/numbers" >"$WORK/taken" &&
+		highest=$(limit cat "$WORK/m1/counter") && [ "$highest" -gt 0 ] || return 2
+	seq "$highest" | grep -vxFf "$WORK/taken"
 }
 
 is_not_above_counter() {
@@ -61,7 +62,7 @@ done
 check "the counters meet only documented errors" wait "$COUNTERS"
 untrack_pid "$COUNTERS"
 check "no number was given twice" is "" repeated_numbers
-check "no number was lost" is "" lost_numbers
+check "no number was lost" not has_lost_numbers
 check "the counter has reached the highest number given" is_not_above_counter
 echo "# $(grep -c '^ok' "$WORK/numbers") numbers, $(grep -c '^unknown' "$WORK/numbers") unknown outcomes"
 

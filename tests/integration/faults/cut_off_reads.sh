@@ -31,6 +31,7 @@ must "node 3 is cut off" alone 3
 must "node 1 changes the files, and node 3 begins to read" reaches waiting
 must "node 3 is connected again" heal
 must "the reads end" exits readers 0
+must "the reads have answers" test -s "$WORK/answers"
 
 while IFS='|' read -r kind answer; do
 	check "$kind sees a change made while its node was cut off" is True echo "$answer"

@@ -49,7 +49,7 @@ check "other history makes way for the held tree" \
 	poll not limit cksum "$M/.rev/$early/other/1"
 check "the disk gets fuller" leave_free 300
 check "the held tree is still whole" limit diff -r "$M/.rev/$before/big" "$M/big"
-check ".rev lists no held tree" not in_shell sh 'ls "$1" | grep 19[67]' "$M/.rev"
+check ".rev lists no held tree" lacks "19[67]" limit ls "$M/.rev"
 echo 0 >"$M/.ctl/hold"
 check "the history shrinks once the hold ends" poll history_at_most $((450 << 20))
 

@@ -51,29 +51,34 @@ prepare() {
 	done' "$MNT"
 }
 
-# if_refused TEXT TEST...: if that script got EROFS, the test must hold.
+# if_refused TEXT COMMAND...: if that script got EROFS, the command must succeed.
 if_refused() {
 	number=$(grep -lxF -- "$1" "$WORK"/try.*.text) || return 1
 	shift
-	! grep -q "Read-only file system" "${number%.text}.said" || limit "$@"
+	not grep -q "Read-only file system" "${number%.text}.said" && return
+	REFUSED=$((REFUSED + 1))
+	"$@"
 }
 
 refused_are_not_applied() {
+	REFUSED=0
 	for try in "$WORK"/try.*.text; do
 		dir=$MNT/d$(basename "$try" .text | tr -dc '0-9')
 		case $(cat "$try") in
-		mkdir) if_refused mkdir [ ! -e "$dir/dir" ] ;;
-		rmdir) if_refused rmdir [ -d "$dir/sub" ] ;;
-		rm) if_refused rm [ -f "$dir/key" ] ;;
-		mv) if_refused mv [ ! -e "$dir/key2" ] ;;
-		O_EXCL) if_refused O_EXCL [ ! -e "$dir/x" ] ;;
-		"echo > new") if_refused "echo > new" [ ! -e "$dir/new" ] ;;
-		"echo >>") if_refused "echo >>" grep -qx v1 "$dir/key" ;;
+		mkdir) if_refused mkdir is_absent "$dir/dir" ;;
+		rmdir) if_refused rmdir limit test -d "$dir/sub" ;;
+		rm) if_refused rm limit test -f "$dir/key" ;;
+		mv) if_refused mv is_absent "$dir/key2" ;;
+		O_EXCL) if_refused O_EXCL is_absent "$dir/x" ;;
+		"echo > new") if_refused "echo > new" is_absent "$dir/new" ;;
+		"echo >>") if_refused "echo >>" holds "$dir/key" v1 ;;
 		esac || {
 			echo "applied: $(cat "$try")"
 			return 1
 		}
 	done
+	echo "$REFUSED changes were refused"
+	[ "$REFUSED" -gt 0 ]
 }
 
 # health_reports WORD: succeeds if a line of .health has that reason.

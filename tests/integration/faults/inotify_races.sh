@@ -84,7 +84,7 @@ check "node 2 reports the gap" poll has_logged " warning inotify-gap " 2
 check "the watchers learn of the changes" has_events "MODIFY g/changed" \
 	"CREATE g/new" "ATTRIB,ISDIR g/" "MODIFY other/changed" \
 	"ATTRIB other/gone"
-check "the watchers get no event for an unchanged file" not eval '{ take_events; take_events; } | grep same'
+check "the watchers get no event for an unchanged file" lacks same eval 'take_events && take_events'
 
 # A new helper inherits the daemon's limit, and cannot start with such a stack.
 change_without_helper() {
@@ -164,6 +164,8 @@ if [ "$(id -u)" = 0 ]; then
 	check "other users' files are reported when they are deleted" delete_foreign_files
 	end_watcher
 	check "it is killed" kill_node_of 2
+else
+	skip "a node in a pid namespace raises events" "this needs root"
 fi
 
 check "the nodes stop" stop_cluster

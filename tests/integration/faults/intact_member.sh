@@ -23,7 +23,13 @@ fi
 # Outlasts the second after which the members repeat what they know.
 is_trusted() {
 	sleep 1.5
-	not has_logged "quarantined " 1 2 3 && poll write_values 3 key
+	not has_logged "quarantined " 1 2 3 && poll write_values 3 key &&
+		poll has_more_lines "$(limit cat "$WORK/m2/lines" | wc -l)"
+}
+
+# has_more_lines N: succeeds if the writer in the background has passed that many.
+has_more_lines() {
+	[ "$(limit cat "$WORK/m2/lines" | wc -l)" -gt "$1" ]
 }
 
 # write_mebibytes N: overwrites one file, so that only the Raft log grows.

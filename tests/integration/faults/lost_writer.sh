@@ -52,7 +52,7 @@ check "the cluster recovers from the stall" recovers
 
 hang_log 3
 check "the writer dies before a stall can be noticed" lose_writer
-check "the leader returns no value that may be old" not limit cat "$WORK/m1/key"
+check "the leader returns no value that may be old" is_unavailable limit cat "$WORK/m1/key"
 check ".error says that the changes are not stored" \
 	limit grep "no quorum stored the latest changes" "$WORK/m1/.error"
 check "the cluster recovers from both failures" recovers

@@ -72,7 +72,7 @@ check "the leader counts the sent one" \
 check "all are ready" poll answers 3 /readyz "ok 200"
 
 echo hang >"$SLOWSYNC"
-check "a change fails" not limit mkdir "$M1/d"
+check "a change fails" is_unavailable limit mkdir "$M1/d"
 check "it is counted" metric_is 1 server_proposals_failed_total ">= 1"
 check "the disk is reported" poll answers 1 /readyz ".*slow-disk.* 503"
 check "all answer while the disk hangs" all_answer_promptly 1
@@ -87,7 +87,7 @@ echo hang >"$SLOWSYNC"
 check "the leader is killed" kill_node_of 1
 check "a vote blocks a follower's loop" poll find_blocked
 check "all answer while the loop is blocked" all_answer_promptly "$BLOCKED"
-check "a read fails" not limit cat "$WORK/m$BLOCKED/1"
+check "a read fails" is_unavailable limit cat "$WORK/m$BLOCKED/1"
 check "it is counted" metric_is "$BLOCKED" server_read_indexes_failed_total ">= 1"
 rm "$SLOWSYNC"
 check "the node is ready again" poll answers "$BLOCKED" /readyz "ok 200"

@@ -72,7 +72,7 @@ descendants() {
 has_true_copies() {
 	sort -c -s -n -k 1,1 "$WORK/$1.list" && [ "$(wc -l <"$WORK/$1.list")" -ge 8 ] || return 1
 	while read -r revision dir; do
-		is "$(describe "$WORK/m1/.rev/$revision/web")" describe "$dir" >"$WORK/diff" ||
+		is_same "$(describe "$WORK/m1/.rev/$revision/web")" describe "$dir" >"$WORK/diff" ||
 			! cat "$WORK/diff" || return 1
 	done <"$WORK/$1.list"
 }

@@ -254,8 +254,7 @@ check "a public port without a token is refused" exits_with 2 "--insecure" \
 	limit "$HUFFLERAFT" -f --data-dir "$WORK/d5" \
 	--listen "0.0.0.0:$((BASE_PORT + 5))" --name n5 \
 	--advertise "$(address_of 5)" "$M1"
-check "the token is not in the logs" not grep -r "a secret" "$WORK"/n1.log \
-	"$WORK"/n2.log
+check "the token is not in the logs" hides "a secret" "$WORK/token" "$WORK"/n[12].log
 check "the cluster still works" cluster_works v3
 check "all stop" stop_cluster
 check "each refused connection was logged or counted" awk '

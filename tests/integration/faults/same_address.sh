@@ -85,8 +85,8 @@ launch_copy 2
 check "one of two copies with one address is quarantined" poll finds_quarantined
 [ "$FAILED" = 0 ] || finish
 check "the quarantined copy says that it lacks entries" health_is "$LOSER" "rolled-back: "
-check "the quarantined copy refuses writes" not limit mkdir "$WORK/m$LOSER/directory"
-check "the quarantined copy refuses reads" poll not limit cat "$WORK/m$LOSER/key"
+check "the quarantined copy refuses writes" is_unavailable limit mkdir "$WORK/m$LOSER/directory"
+check "the quarantined copy refuses reads" poll is_unavailable limit cat "$WORK/m$LOSER/key"
 check "the quarantined copy breaks off contact with its peer" \
 	poll has_logged " member-quarantined .*rolled-back" 1 3
 must "the quarantined copy stops" stop_node_of "$LOSER"

@@ -65,7 +65,7 @@ check "verify names the vote" grep -q "^$DATA/vote: term [0-9]*, vote for [0-9a-
 	"$WORK/captured"
 check "verify names the log" grep -q "^$DATA/log: entries 1 to [0-9]*$" \
 	"$WORK/captured"
-check "nothing was changed" is "$(cat "$WORK/before")" listing
+check "nothing was changed" is_same "$(cat "$WORK/before")" listing
 check "a failed write of the dump is an error" in_shell sh \
 	'"$1" dump --data-dir "$2" >/dev/full; [ $? = 1 ]' "$HUFFCTL" "$DATA"
 must "the node starts again" start_node
@@ -77,7 +77,7 @@ check "check finds nothing after a crash" exits_with 0 ": 0 findings" \
 check "verify finds nothing after a crash" exits_with 0 "db-1: all records" \
 	ctl verify --data-dir "$DATA"
 check "huffctl does not modify a crashed node's files" \
-	is "$(cat "$WORK/before")" listing
+	is_same "$(cat "$WORK/before")" listing
 
 check "the node starts, and stops" eval 'start_node && stop_node'
 check "a link count is corrupted" "$TOOLS/corrupt_nlink" "$DB" small

@@ -159,7 +159,7 @@ check "n4 stops" stop_node_of 4
 check "it misses a check" start_often 1
 check "much data is written while n4 is down" in_shell sh 'head -c 200M /dev/urandom >"$1"' \
 	"$WORK/m1/huge"
-: >"$WORK/n4.log"
+clear_logs "$WORK/n4.log"
 launch_node 4
 check "it catches up" node_serves 4
 check "by a snapshot" grep -q checkpoint-installed "$WORK/n4.log"

@@ -123,8 +123,8 @@ check "the follower is reinstalled" start_empty 2
 select_node 1
 check "the table says so" poll eval 'ctl_on 1 status | grep -A 1 "^n2 .* unreachable" |
 	grep "^  .*no data of this cluster; stop that node, and then run huffctl member remove"'
-check "a script gets only rows, each with all columns" is "" \
-	eval 'ctl_on 1 member list | awk "NF != 7"'
+check "a script gets only rows, each with all columns" is 7 \
+	eval 'ctl_on 1 member list | awk "{ print NF }" | sort -u'
 check "a terminal gets the reason too" exits_with 0 "no data of this cluster" \
 	limit script -qec "$HUFFCTL member list --mount $MNT" /dev/null
 check "doctor suggests member remove" exits_with 1 "then run huffctl member remove." ctl_on 1 doctor

@@ -19,7 +19,7 @@ record() {
 
 # logged ARGUMENT...: prints the operations and paths since $START.
 logged() {
-	ctl_here log --since "$START" "$@" | awk '{ print $5, $6 }'
+	ctl_here log --since "$START" "$@" >"$WORK/changes" && awk '{ print $5, $6 }' "$WORK/changes"
 }
 
 # watched JOB: prints the job's events, without their revisions.

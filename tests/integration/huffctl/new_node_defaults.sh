@@ -54,7 +54,7 @@ check "a repeated join leaves inotify off" not grep inotify "$WORK/n3/node.conf"
 check "doctor warns halfway through a token rotation" \
 	poll exits_with 1 "rotation is unfinished" at 1 doctor
 rm "$WORK/n1/node.token.next"
-check "doctor is content with one token" poll not eval 'at 1 doctor | grep rotation'
+check "doctor is content with one token" poll lacks rotation doctor_output at 1 doctor
 
 check "the third node stops" stop_daemon "$WORK/n3/node.data"
 check "a node joins with --replace from a new address" joins 4 --replace

@@ -29,7 +29,7 @@ fingerprint() {
 
 # is_unchanged DIR FINGERPRINT
 is_unchanged() {
-	fingerprint "$1" | diff "$2" -
+	[ -s "$2" ] && fingerprint "$1" | diff "$2" -
 }
 
 # identity_of DIR FIELD

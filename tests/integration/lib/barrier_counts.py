@@ -65,8 +65,13 @@ def refused(error, call, *arguments):
     return attempt
 
 
-def huffctl(*arguments):
-    return lambda _: subprocess.run([os.environ["HUFFCTL"], "--mount", sys.argv[1], *arguments])
+def huffctl(status, text, *arguments):
+    """Returns a call that expects this exit status, and the text in the output."""
+    def run(_):
+        result = subprocess.run([os.environ["HUFFCTL"], "--mount", sys.argv[1], *arguments],
+                                capture_output=True, text=True)
+        assert result.returncode == status and text in result.stdout + result.stderr, result
+    return run
 
 
 # {name: (how to open, the call)}
@@ -76,9 +81,9 @@ CALLS = {
     "txn": (opening(".txn"), refused(errno.EOPNOTSUPP, os.write, b'{"delete": ["k"]}')),
     "config": (opening(".ctl/config"), refused(errno.EOPNOTSUPP, os.write, b"max_inodes 5000")),
     "swap": (value, refused(errno.ECANCELED, os.setxattr, "user.huffleraft.if_rev.1", b"")),
-    "huffctl_set": (opening(".", os.O_PATH), huffctl("config", "set", "max-inodes", "5000")),
-    "huffctl_config": (opening(".", os.O_PATH), huffctl("config")),
-    "huffctl_get": (link, huffctl("get", NAME)),
+    "huffctl_set": (opening(".", os.O_PATH), huffctl(5, "cluster version", "config", "set", "max-inodes", "5000")),
+    "huffctl_config": (opening(".", os.O_PATH), huffctl(0, "max-inodes", "config")),
+    "huffctl_get": (link, huffctl(1, "symbolic link", "get", NAME)),
     "sendfile": (lambda: locked(os.O_RDONLY), lambda fd: os.sendfile(os.pipe()[1], fd, 0, 1)),
     "copy": (locked, lambda fd: os.copy_file_range(fd, fd, 1, 0, 1)),
     "truncated": (truncated_under_lock, lambda fd: os.read(fd, 1)),

@@ -27,7 +27,7 @@ has_ended_or_blocked() {
 # is_cached PATH: succeeds if stat(2) returns while node 2's daemon is stopped.
 # It is a subshell, because it polls inside another poll.
 is_cached() (
-	freeze "$(pid_of 2)"
+	freeze "$(pid_of 2)" || fail_at_finish "node 2 did not stop"
 	stat "$1" >/dev/null &
 	probe=$!
 	poll has_ended_or_blocked "$probe" && has_ended "$probe"
@@ -48,7 +48,7 @@ shows() {
 
 # gone NAME: succeeds if NAME does not exist on node 2.
 gone() {
-	not limit stat "$M2/$1" >/dev/null 2>&1
+	is_absent "$M2/$1"
 }
 
 # descriptor_shows SIZE: succeeds if the file on descriptor 5 has that size.

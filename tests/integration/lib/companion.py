@@ -15,6 +15,7 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 WORK, NODE = Path(sys.argv[1]), int(sys.argv[2])
@@ -148,9 +149,7 @@ def starve_once(where, skip, load, meanwhile=None):
     order, done = WORK / "starve", WORK / "starve.done"
     order_starvation(where, skip, load)
     deadline = time.monotonic() + WAIT_LIMIT_S
-    action = meanwhile and threading.Thread(target=meanwhile, args=[order])
-    if action:
-        action.start()
+    action = meanwhile and ThreadPoolExecutor().submit(meanwhile, order)
     while order.exists():
         assert time.monotonic() < deadline, "no worker became the companion"
         call()
@@ -161,7 +160,7 @@ def starve_once(where, skip, load, meanwhile=None):
         call(1)
         (OTHER / "written").write_text("value")
     if action:
-        action.join()
+        action.result()
     os.killpg(load, signal.SIGSTOP)
     took_ms = int(done.read_text())
     done.unlink()

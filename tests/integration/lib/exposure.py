@@ -186,6 +186,8 @@ def directories():
     fillers = EDITS_MAX if COMMAND != "deploy" else 0
     top, arguments = prepare(lambda top: make(top, 1, "new", fillers), lambda top: make(top, 0, "old", fillers))
 
+    assert can_read(OTHER, top / "d9" / "old") and can_read(APP, top / "d9" / "old"), "an open file is hidden"
+
     def check(step):
         for i, (_, _, conditions) in enumerate(cases):
             for condition in conditions:

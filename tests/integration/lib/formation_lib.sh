@@ -23,7 +23,7 @@ is_one_cluster() {
 	done
 	all_connected "$@" || return 1
 	for member in "$@"; do
-		is "$(status_field "$1" cluster)" status_field "$member" cluster ||
+		is_same "$(status_field "$1" cluster)" status_field "$member" cluster ||
 			return 1
 	done
 }

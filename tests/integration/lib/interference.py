@@ -251,6 +251,22 @@ def watch_outside():
     return fd
 
 
+def readable_secrets(directory):
+    """Returns the files in which the account finds the secret."""
+    search = subprocess.run([*AS_APP.split(), "grep", "-rl", SECRET, directory], capture_output=True, text=True)
+    errors = [line for line in search.stderr.splitlines() if not line.endswith(": Permission denied")]
+    assert search.returncode in (0, 1, 2) and not errors, search
+    return search.stdout.splitlines()
+
+
+def assert_search_finds_secret():
+    planted = MOUNT / f"{SCENARIO}.planted" / FILE
+    planted.parent.mkdir()
+    planted.write_text(SECRET)
+    assert readable_secrets(planted.parent) == [str(planted)]
+    shutil.rmtree(planted.parent)
+
+
 def run(step, events):
     """Returns the result of huffctl_in_steps(), and whether the account could act."""
     shared, local = MOUNT / f"{SCENARIO}.{step}", LOCAL / f"{SCENARIO}.{step}"
@@ -270,13 +286,14 @@ def run(step, events):
     steps, status, output = huffctl_in_steps("CURRENT" if SCENARIO == "leave" else MARK, arguments, before_step)
     assert status == 0 if SCENARIO in ALWAYS_SUCCEED else status < 128, (step, status, output)
     assert not select.select([events], [], [], 0)[0], (step, "touched", os.read(events, 4096), output)
-    leaked = subprocess.run([*AS_APP.split(), "grep", "-rsl", SECRET, shared], capture_output=True).stdout
+    leaked = readable_secrets(shared)
     assert not leaked, (step, "leaked", leaked)
     shutil.rmtree(local)
     return steps, status, output, has_acted
 
 
 def main():
+    assert_search_finds_secret()
     events = watch_outside()
     actions = 0
     for step in itertools.count(1):

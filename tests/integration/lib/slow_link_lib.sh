@@ -45,7 +45,7 @@ copy_to() {
 
 # Starts a new cluster, in place of any earlier one.
 start_far_cluster() {
-	stop_cluster && rm -rf "$WORK"/d[1-3] && start_cluster 2 && launch_third &&
+	stop_any_nodes && rm -rf "$WORK"/d[1-3] && start_cluster 2 && launch_third &&
 		poll is_connected 1 3 && poll put 1 .leader n1
 }
 

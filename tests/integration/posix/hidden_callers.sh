@@ -167,7 +167,7 @@ for node in 2 3; do
 		'os.fsync(fd); assert os.path.getsize(sys.argv[2]) == 0'
 	check "node $node: a file is closed unwritten" run_python "$key" pass
 	check "node $node: the release commits the truncation" \
-		poll limit test ! -s "$K"
+		poll is 0 limit stat -c %s "$K"
 	check "node $node: a new file waits for its value" \
 		new_file_is_deferred "$key"
 	check "node $node: an unwritten new file is found after close" \

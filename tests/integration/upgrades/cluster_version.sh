@@ -16,7 +16,8 @@ need_fuse
 select_release "${1:?a release}"
 
 reminds() {
-	status_field "$1" cluster-version | grep -q 'upgrade finish'
+	status_field "$1" cluster-version >"$WORK/version" || return 2
+	grep -q 'upgrade finish' "$WORK/version"
 }
 
 # Changes an old file on n1 once inotifywait is watching it on n3.

@@ -105,7 +105,7 @@ check "an old backup is restored" \
 	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$DATA"
 check "the node starts on it" starts
 check "it has the same tree" has_listed_tree "$MNT"
-check "the export has the same files" is "$(checksums "$MNT")" checksums "$WORK/files"
+check "the export has the same files" is_same "$(checksums "$MNT")" checksums "$WORK/files"
 check "its upgrade is finished" poll finish_upgrade 1
 ! release_has 6 || check "the backup's stored settings apply" has_stored_settings
 check_old_files flushed 1

@@ -48,8 +48,7 @@ roll() {
 # launch_release [OPTION...]: starts an empty node 4 of the release.
 launch_release() {
 	rm -rf "$WORK/d4"
-	: >"$WORK/n1.log"
-	: >"$WORK/n4.log"
+	clear_logs "$WORK"/n[14].log
 	HUFFLERAFT=$OLD
 	launch_node 4 "$@"
 	HUFFLERAFT=$NEW

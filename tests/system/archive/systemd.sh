@@ -36,7 +36,7 @@ program_on() {
 }
 
 installed_on() {
-	run "$1" 'find /usr/local /usr/sbin -path "*huff*" -printf "%p %i\n" | sort'
+	run "$1" 'find /usr/local /usr/sbin -path "*huff*" -printf "%p %i\n" >/tmp/installed && sort /tmp/installed'
 }
 
 # Starts a service on machine 1 that holds a lock, and leaves its process in $JOB.
@@ -73,7 +73,7 @@ for file in man/man1/huffctl.1 man/man8/huffleraft.8 bash-completion/completions
 done
 check "huffleraft-mirror is installed" on 1 huffleraft-mirror --help
 check "every unit of the package is installed" \
-	is "$(run 3 'cd /lib/systemd/system; ls huffleraft*')" \
+	is_same "$(run 3 'cd /lib/systemd/system; ls huffleraft*')" \
 	run 1 'cd /usr/local/lib/systemd/system; ls'
 
 for i in 1 2 3; do

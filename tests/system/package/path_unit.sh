@@ -54,7 +54,6 @@ check "systemd restarts it" poll is 1 on 2 \
 	systemctl show --value -p NRestarts huffleraft
 check "it is ready" poll on 2 systemctl is-active huffleraft
 check "the unit fires again" fires "echo 6 >$FILE" 6
-check "the helper has not failed" not on 2 sh -c \
-	'journalctl --unit huffleraft | grep -E "inotify-lost|helper-failed"'
+check "the helper has not failed" lacks "inotify-lost|helper-failed" on 2 journalctl --unit huffleraft
 
 finish

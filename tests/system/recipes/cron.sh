@@ -28,7 +28,7 @@ has_run_twice() {
 }
 
 not_running() {
-	! on "$1" pgrep -f 'huffctl lock'
+	not on "$1" pgrep -f 'huffctl lock'
 }
 
 must "three machines form a cluster" form_cluster
@@ -42,8 +42,8 @@ check "each machine installs the job" on_all follow_docs "Install the job"
 check "cron runs the job in two minutes" poll has_run_twice
 check "the log has a line for each run" follow_transcript "Install the job" 2
 check "a machine that starts late is silent" is "" on 3 sh -c \
-	'sed "s/.* root //" /etc/cron.d/report | sh 2>&1'
-check "no minute has two runs" is "" on 1 sh -c 'cut -d " " -f 1 /mnt/kv/report.log | sort | uniq -d'
+	'grep -q " root " /etc/cron.d/report && sed "s/.* root //" /etc/cron.d/report | sh 2>&1'
+check "no minute has two runs" is "" on 1 awk 'seen[$1]++' /mnt/kv/report.log
 check "the only mail is the notice of the first run" \
 	is "huffctl: /mnt/kv/locks/report records no clean exit; starting in 8 s" cat "$WORK"/root[123]/root/mail
 

@@ -154,6 +154,30 @@ fault_pause_all() {
 	all_serve && event back
 }
 
+# successes PATTERN: prints how many of the clients' operations of these kinds have succeeded.
+successes() {
+	cat "$HISTORY.d"/* | grep -cE " ok ($1) "
+}
+
+# clients_pass READS WRITES
+clients_pass() {
+	[ "$(successes read)" -gt "$1" ] && [ "$(successes 'set|append')" -gt "$2" ]
+}
+
+# keep_partition TENTHS: waits that long, and heals the network. In the row "partitions",
+# the cut must first drop packets, and the clients must read and write meanwhile.
+keep_partition() {
+	if [ "$ROW" != partitions ]; then
+		pause "$1"
+		heal
+		return
+	fi
+	# Each client may still be completing an earlier operation.
+	reads=$(($(successes read) + 2 * NODES)) writes=$(($(successes 'set|append') + 2 * NODES))
+	pause "$1"
+	poll has_dropped_packets && poll clients_pass "$reads" "$writes" && heal
+}
+
 fault_alone() {
 	# shellcheck disable=SC2086 # A list of words.
 	node=$(leader_number $ALL) || random_node
@@ -165,8 +189,7 @@ fault_alone() {
 			cut "$i" "$j" && cut "$j" "$i"
 		done
 	done
-	pause "$((random + 5))"
-	heal
+	keep_partition "$((random + 5))"
 }
 
 fault_one_way() {
@@ -177,8 +200,7 @@ fault_one_way() {
 	random "$CUT_MAX"
 	echo "packets from n$from to n$to are dropped"
 	cut "$from" "$to"
-	pause "$((random + 5))"
-	heal
+	keep_partition "$((random + 5))"
 }
 
 # Splits the cluster into a majority and a minority.
@@ -190,8 +212,7 @@ fault_split() {
 		done
 	done
 	random "$CUT_MAX"
-	pause "$((random + 5))"
-	heal
+	keep_partition "$((random + 5))"
 }
 
 # Splits the cluster into halves that are connected only through one node.
@@ -216,20 +237,22 @@ fault_bridge() {
 		done
 	done
 	random "$CUT_MAX"
-	pause "$((random + 5))"
-	heal
+	keep_partition "$((random + 5))"
 }
 
 fault_flap() {
 	# shellcheck disable=SC2086 # A list of words.
 	node=$(leader_number $ALL) || random_node
 	echo "n$node is cut off again and again"
-	for i in 1 2 3 4; do
+	for flap in 1 2 3 4; do
 		event fault
 		alone "$node"
 		random 12
-		pause "$random"
-		heal
+		if [ "$flap" = 1 ]; then
+			keep_partition "$random"
+		else
+			pause "$random" && heal
+		fi || return 1
 		random 5
 		pause "$random"
 	done

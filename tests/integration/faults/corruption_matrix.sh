@@ -78,7 +78,12 @@ start_writer() {
 }
 
 lines_written() {
-	limit wc -l <"$M1/written"
+	limit grep -c '' "$M1/written"
+}
+
+# has_written_beyond LINES
+has_written_beyond() {
+	[ "$(lines_written)" -gt "$1" ]
 }
 
 # Pauses the writer and checks that nodes 1 and 3 have identical files.
@@ -111,7 +116,8 @@ equal() {
 
 # third_has_logged PATTERN: searches node 3's log since its last start.
 third_has_logged() {
-	tail -n "+$((LOG_LINES + 1))" "$LOG3" | grep -qE -- "$1"
+	tail -n "+$((LOG_LINES + 1))" "$LOG3" >"$WORK/since-start" || return 2
+	grep -qE -- "$1" "$WORK/since-start"
 }
 
 start_third() {
@@ -188,18 +194,15 @@ path_of() {
 
 # ---- Cases ------------------------------------------------------------
 
-# Expects node 3 to have the same contents as node 1. It may first find the
-# corruption while serving, exit, and repair itself at the next start.
-comes_back() {
-	if ! equal; then
-		poll third_has_ended || return 1
-		collect_third
-		FOUND_LATE=$((FOUND_LATE + 1))
-		is_named "$corrupted" || return 1
-		start_third
-		poll ended_or_serves || return 1
-		! third_has_ended && third_has_logged 'repaired' && equal
-	fi
+# Expects node 3 to exit for corruption that it has found while serving, and to repair
+# itself at the next start.
+is_repaired_after_exit() {
+	poll third_has_ended || return 1
+	collect_third
+	FOUND_LATE=$((FOUND_LATE + 1))
+	is_named "$corrupted" || return 1
+	start_third
+	poll ended_or_serves && not third_has_ended && third_has_logged 'repaired' && equal
 }
 
 # survives_corruption KIND MUTATION MUST: corrupts a file and starts node 3.
@@ -220,9 +223,10 @@ survives_corruption() {
 		python3 "$CORRUPT_FILE" "$SEED" old "$D3/$file" \
 			"$OLD/$(path_of "$OLD" "$kind")" || return 1
 	else
-		python3 "$CORRUPT_FILE" "$SEED" "$mutation" "$D3/$file" ||
-			return 1
+		python3 "$CORRUPT_FILE" "$SEED" "$mutation" "$D3/$file" &&
+			exits_with 1 "$corrupted" diff -rq "$SAVED" "$D3" || return 1
 	fi
+	poll has_written_beyond "$(lines_written)" || return 1
 	start_third
 	poll ended_or_serves || {
 		tail -n 20 "$LOG3"
@@ -234,14 +238,14 @@ survives_corruption() {
 			echo "it serves"
 			return 1
 		}
-		comes_back || return 1
+		equal || is_repaired_after_exit || return 1
 		BACK=$((BACK + 1))
 		! third_has_logged 'repaired' || REPAIRED=$((REPAIRED + 1))
 		return 0
 	fi
 	collect_third
 	is_named "$corrupted" || return 1
-	! third_has_logged 'peer-connected' || return 1
+	not third_has_logged 'peer-connected' || return 1
 	REFUSED=$((REFUSED + 1))
 	put_back
 	[ "$must" != back ] && start_third &&
@@ -325,10 +329,7 @@ check "without a manifest it comes back" poll ended_or_serves
 check "it was repaired" third_has_logged 'repaired'
 check "it logs what was corrupt" third_has_logged 'database-damaged.*MANIFEST'
 check "it has the same files" equal
-more_written() {
-	[ "$(lines_written)" -gt "$before" ]
-}
-check "the others accept writes" poll more_written
+check "the others accept writes" poll has_written_beyond "$before"
 check "the corrupt database is gone" \
 	test "$(find "$D3" -maxdepth 1 -name 'db-*' | wc -l)" = 1
 check "it accepts a write" in_shell sh 'echo here >"$1/k"' "$M3"
@@ -342,20 +343,34 @@ value, *tables = map(pathlib.Path, sys.argv[1:])
 good = value.read_bytes()[100:132]
 tables = [table for table in tables if good in table.read_bytes()]
 for table in tables:
-    table.write_bytes(table.read_bytes().replace(good, bytes([good[0] ^ 1]) + good[1:]))
+    with table.open("r+b") as file:
+        file.write(table.read_bytes().replace(good, bytes([good[0] ^ 1]) + good[1:]))
 sys.exit(not tables)' "$WORK/key0" "$D3"/db-*/*.sst
 }
 
-serves_no_wrong_value() {
-	poll ended_or_serves || return 1
-	! limit cat "$M3/key0" >"$WORK/served" || cmp "$WORK/key0" "$WORK/served"
+# A start checks all tables, so only a later corruption reaches a read. If a compaction
+# has just copied the value, the read rightly succeeds, and this tries again.
+read_meets_corruption() {
+	for _ in 1 2 3 4 5; do
+		start_third
+		poll ended_or_serves && corrupt_value || return 1
+		limit cat "$M3/key0" >"$WORK/served" 2>"$WORK/error" || break
+		cmp "$WORK/key0" "$WORK/served" && stop_third || return 1
+	done
+	grep -E "Input/output error|not connected|connection abort" "$WORK/error" &&
+		cmp -n "$(wc -c <"$WORK/served")" "$WORK/key0" "$WORK/served"
 }
 
-must "a stored value is corrupted" corrupt_value
-corrupted='\.sst'
+must "a value is corrupted while its node is stopped" corrupt_value
 start_third
-check "a corrupt value is not served" serves_no_wrong_value
-check "the node with the corrupt value is repaired" comes_back
+check "a node with a corrupt value starts" poll ended_or_serves
+check "the start finds the corrupt value" third_has_logged 'database-damaged.*\.sst'
+check "the node with the corrupt value is repaired" equal
+must "it stops" stop_third
+
+corrupted='\.sst'
+check "a read that meets a corrupt value fails, and returns no wrong byte" read_meets_corruption
+check "the node whose read has failed is repaired at its next start" is_repaired_after_exit
 must "it stops" stop_third
 
 # Simulate the leftovers of a repair that was killed.
@@ -387,6 +402,7 @@ sys.stdout.buffer.write(random.randbytes(4096))' "$SEED" \
 done
 
 : >"$WORK/end"
+check "the writer has met no error" is "" cat "$WORK/writer.out"
 start_third
 check "it starts a last time" poll ended_or_serves
 check "each kind of outcome was seen" \

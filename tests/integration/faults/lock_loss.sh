@@ -31,12 +31,7 @@ spawn() {
 
 # printed NAME TEXT: waits for the program and expects success and this output.
 printed() {
-	pid=$(cat "$WORK/printed.$1.pid")
-	wait "$pid"
-	rv=$?
-	untrack_pid "$pid"
-	cat "$WORK/printed.$1"
-	[ "$rv" = 0 ] && [ "$(tr '\n' ' ' <"$WORK/printed.$1")" = "$2 " ]
+	ended "$1" && [ "$(tr '\n' ' ' <"$WORK/printed.$1")" = "$2 " ]
 }
 
 has_printed() {
@@ -50,11 +45,17 @@ exists() {
 # ended NAME: waits for the program and expects success.
 ended() {
 	pid=$(cat "$WORK/printed.$1.pid")
+	poll has_ended "$pid" || return 1
 	wait "$pid"
 	rv=$?
 	untrack_pid "$pid"
 	cat "$WORK/printed.$1"
 	return "$rv"
+}
+
+# still_waits NAME: expects the program to be alive, and not to have got its lock or result.
+still_waits() {
+	not has_ended "$(cat "$WORK/printed.$1.pid")" && not grep -vx waits "$WORK/printed.$1"
 }
 
 signal_node() {
@@ -79,10 +80,10 @@ check_mapped() {
 # takes the locks on OTHER.
 check_paused_holder() {
 	file=p$1
-	check "n$1: a first holder locks and writes" \
+	must "n$1: a first holder locks and writes" \
 		spawn "fenced$1" fenced "$WORK/m$1/$file" \
 			"$WORK/ready$1" "$WORK/go$1"
-	check "n$1: a second holder locks, and will write" \
+	must "n$1: a second holder locks, and will write" \
 		spawn "writer$1" writer "$WORK/m$1/$file.w" \
 			"$WORK/readyw$1" "$WORK/gow$1"
 	check_mapped "n$1: a third holder locks a mapped file" \
@@ -92,11 +93,13 @@ check_paused_holder() {
 	check "n$1: the second has its lock" poll exists "readyw$1"
 	check_mapped "n$1: the third has its lock" poll exists "readym$1"
 	check_mapped "n$2: the mapped write is visible" holds "$WORK/m$2/$file.m" mine!
-	check "n$2: a program requests the first lock" \
+	must "n$2: a program requests the first lock" \
 		spawn "next$1" take "$WORK/m$2/$file" flock second
 	check "n$2: it waits" poll has_printed "next$1" waits
+	check "n$2: the first lock is held until the pause" is busy py try "$WORK/m$2/$file" flock
+	check "n$2: the second lock is held until the pause" is busy py try "$WORK/m$2/$file.w" posix
 	check "n$1 is paused" signal_node "$1" STOP
-	check "n$1: the second holder writes during the pause" \
+	must "n$1: the second holder writes during the pause" \
 		touch "$WORK/gow$1"
 	check "n$2: the waiter gets the lock when the session expires" \
 		printed "next$1" "waits locked"
@@ -104,10 +107,11 @@ check_paused_holder() {
 		py take "$WORK/m$2/$file.w" posix second
 	check_mapped "n$2: the third lock is free" \
 		py take "$WORK/m$2/$file.m" posix second
+	check "n$1: the write during the pause has no result yet" still_waits "writer$1"
 	check "n$1 resumes" signal_node "$1" CONT
 	check "n$1: the write during the pause is refused" \
 		printed "writer$1" "write ESTALE"
-	check "n$1: the first holder continues" touch "$WORK/go$1"
+	must "n$1: the first holder continues" touch "$WORK/go$1"
 	check "n$1: it gets ESTALE until it unlocks" printed "fenced$1" \
 		"write ESTALE read ESTALE truncate ESTALE lock ESTALE write ESTALE unlock ESTALE lock ok read second"
 	check "n$2: the first holder's writes were not applied" \
@@ -128,12 +132,13 @@ must "three nodes start" start_cluster 3
 
 # ---- Killed ------------------------------------------------------------
 
-check "a program on n3 requests a lock" \
+must "a program on n3 requests a lock" \
 	spawn holder hold "$WORK/m3/a" flock
 check "it is granted" poll has_printed holder locked
 check "others do not get it" is busy py try "$WORK/m2/a" flock
-check "a program on n2 requests it" spawn waiter take "$WORK/m2/a" flock
+must "a program on n2 requests it" spawn waiter take "$WORK/m2/a" flock
 check "it waits" poll has_printed waiter waits
+check "the lock is held until the kill" still_waits waiter
 check "n3 is killed" kill_node_of 3
 check "the waiter gets the lock when the session expires" \
 	printed waiter "waits locked"
@@ -142,9 +147,10 @@ check "n3 starts again" node_serves 3
 check "its old lock is gone" is locked py try "$WORK/m3/a" flock
 
 # A node that restarts within its session timeout releases its old locks.
-check "a program on n3 requests a lock" \
+must "a program on n3 requests a lock" \
 	spawn holder2 hold "$WORK/m3/b" posix
 check "it is granted" poll has_printed holder2 locked
+check "others do not get the second lock" is busy py try "$WORK/m2/b" posix
 check "n3 is killed" kill_node_of 3
 launch_node 3
 check "n3 starts again" node_serves 3
@@ -162,7 +168,7 @@ fi
 leader=$(leader_number 1 2 3)
 follower=$((leader % 3 + 1))
 other=$((follower % 3 + 1))
-check "n$follower: a program requests a lock" \
+must "n$follower: a program requests a lock" \
 	spawn kept fenced "$WORK/m$follower/k" "$WORK/ready.k" "$WORK/go.k"
 check "it is granted" poll exists ready.k
 check "n$leader, which leads, is killed" kill_node_of "$leader"
@@ -170,7 +176,7 @@ check "n$other: writes continue" \
 	poll in_shell bash 'echo v >"$1"' "$WORK/m$other/other"
 check "n$other: the lock is not free after two sessions" \
 	stays_locked "$WORK/m$other/k"
-check "the holder continues" touch "$WORK/go.k"
+must "the holder continues" touch "$WORK/go.k"
 check "it still has the lock" printed kept \
 	"write ok read STALE truncate ok lock ok write ok unlock ok lock ok read STALE"
 launch_node "$leader"
@@ -186,22 +192,22 @@ leader=$(leader_number 1 2 3)
 check_paused_holder "$leader" $((leader % 3 + 1))
 
 # Locks survive a pause that is shorter than the session timeout.
-check "a program requests a lock" \
+must "a program requests a lock" \
 	spawn short fenced "$WORK/m1/s" "$WORK/ready.s" "$WORK/go.s"
 check "it is granted" poll exists ready.s
 check "its node is paused briefly" signal_node 1 STOP
 check "its node resumes" signal_node 1 CONT
 check "all are connected" all_connected 1 2 3
-check "the holder continues" touch "$WORK/go.s"
+must "the holder continues" touch "$WORK/go.s"
 check "it still has the lock" printed short \
 	"write ok read STALE truncate ok lock ok write ok unlock ok lock ok read STALE"
 
 # ---- No quorum ---------------------------------------------------------
 
-check "a program on n1 requests a lock" \
+must "a program on n1 requests a lock" \
 	spawn keeper hold "$WORK/m1/q" flock
 check "it is granted" poll has_printed keeper locked
-check "another program requests it" \
+must "another program requests it" \
 	spawn waiting fails "$WORK/m1/q" ETIMEDOUT ESTALE
 check "it waits" poll has_printed waiting waits
 check "n2 is paused" signal_node 2 STOP
@@ -217,7 +223,7 @@ kill "$(cat "$WORK/printed.keeper.pid")"
 
 # ---- A database with locks ---------------------------------------------
 
-check "a program on n1 requests a lock" \
+must "a program on n1 requests a lock" \
 	spawn last hold "$WORK/m1/r" flock
 check "it is granted" poll has_printed last locked
 check "n2 sees the lock" is busy py try "$WORK/m2/r" flock

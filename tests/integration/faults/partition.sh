@@ -30,16 +30,10 @@ writes_soon() {
 	poll writes "$1" "$2"
 }
 
-# never_old I VALUE TIMES: expects each read on node I to return VALUE or fail.
-never_old() {
-	tries=0
-	while [ "$tries" -lt "$3" ]; do
-		tries=$((tries + 1))
-		found=$(timeout -k 1 5 cat "$WORK/m$1/k" 2>/dev/null) || continue
-		if [ "$found" != "$2" ]; then
-			echo "n$1 has '$found' after '$2' was written"
-			return 1
-		fi
+# reads_time_out I: expects two reads in a row to fail, soon after the request timeout.
+reads_time_out() {
+	for _ in 1 2; do
+		within 5000 fails_with "timed out" limit cat "$WORK/m$1/k" || return 1
 	done
 }
 
@@ -59,8 +53,11 @@ start_reading() {
 read_always() {
 	while [ ! -e "$WORK/enough" ]; do
 		begin=$(now_ms)
-		found=$(timeout -k 1 8 cat "$WORK/m$1/k" 2>/dev/null) || continue
-		echo "$begin $found $(now_ms)" >>"$WORK/reads"
+		if found=$(limit cat "$WORK/m$1/k" 2>&1); then
+			echo "$begin $found $(now_ms)" >>"$WORK/reads"
+		elif [ "${found%timed out}" = "$found" ]; then
+			fail_at_finish "a read has failed: $found" || return
+		fi
 	done
 }
 
@@ -85,11 +82,6 @@ sees_nothing_old() {
 refuses_writes() {
 	within 4500 fails_with "Read-only file system" \
 		in_shell bash 'echo x >"$1/never"' "$WORK/m$1"
-}
-
-does_not_hang() {
-	limit "$@"
-	[ $? -lt 124 ]
 }
 
 unmounts() {
@@ -176,7 +168,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: the others accept writes" \
 		writes_soon "$other" "b$round"
 	check "round $round: the third node has the new value" has "$third" "b$round"
-	check "round $round: the cut-off leader serves no old value" never_old "$leader" "b$round" 2
+	check "round $round: the cut-off leader serves no old value" reads_time_out "$leader"
 	check "round $round: the cut-off leader refuses writes" refuses_writes "$leader"
 	check "round $round: a write to an open file fails with EROFS" \
 		fails_with Read-only write_descriptor
@@ -191,7 +183,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $round: a follower, n$other, is cut off" alone "$other"
 	check "round $round: the others accept writes" \
 		writes_soon "$third" "c$round"
-	check "round $round: the cut-off follower serves no old value" never_old "$other" "c$round" 2
+	check "round $round: the cut-off follower serves no old value" reads_time_out "$other"
 	check "round $round: the network is healed" heal
 	check "round $round: all are connected again" all_connected 1 2 3
 	check "round $round: all have the value" all_have "c$round"
@@ -202,6 +194,7 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 		cut "$other" "$leader"
 	check "round $round: writes continue" \
 		writes_soon "$((other % 3 + 1))" "d$round"
+	check "round $round: the cut in one direction has dropped packets" poll has_dropped_packets
 	check "round $round: the network is healed" heal
 	check "round $round: all are connected" all_connected 1 2 3
 	check "round $round: all have the value" all_have "d$round"
@@ -247,7 +240,7 @@ if [ -n "$MAPPER" ]; then
 	untrack_pid "$MAPPER"
 fi
 for call in stat ls df; do
-	check "$call returns in time" within 4500 does_not_hang "$call" "$WORK/m1/k"
+	check "$call fails in time" within 4500 fails_with "timed out" limit "$call" "$WORK/m1/k"
 done
 check "it can be unmounted" within 4500 unmounts 1
 check "all others stop" stop_cluster

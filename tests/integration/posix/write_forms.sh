@@ -133,17 +133,22 @@ value() {
 	printf '%s\n' "$2" >"$WORK/$1"
 }
 
+# watched_from_first SHELL SCRIPT
+watched_from_first() {
+	cp "$WORK/first" "$K" && watched -v "$1" "$2" "$WORK/first" "$WORK/short" "$WORK/long"
+}
+
 # replaces NAME SCRIPT: checks a SCRIPT that writes $v over an existing value,
-# alternating a short and a long one. A read after it must return the new value.
+# alternating a short and a long one. A read after it must return the new value. The
+# reader must see the short one, which exists only while the script runs.
 replaces() {
 	for shell in $SHELLS; do
-		cp "$WORK/short" "$K"
-		check "$shell: $1" retry_if_late watched -v "$shell" "
+		check "$shell: $1" retry_if_late watched_from_first "$shell" "
 			for v in short \$long; do
 				$2
 				[ \$? = 0 ] &&
 					[ \"\$(cat \"\$seen\")\" = \$v ] || exit 1
-			done" "$WORK/short" "$WORK/long"
+			done"
 		check "$shell: $1: the last value stays" \
 			cmp "$WORK/long" "$SEEN"
 	done
@@ -194,12 +199,14 @@ finds() {
 	fails_with "$1" watched "$2" sh "$3" "$WORK/short" "$WORK/long"
 }
 
+# After its first line, each writer waits for the others, so that all run at once.
 appends_lose_nothing() {
 	rm -f "$K"
 	pids=
 	for writer in 1 2 3 4; do
 		in_shell bash 'for i in $(seq 100); do
 			echo "$2 $i" >>"$1" || exit 1
+			[ "$i" != 1 ] || until [ "$(wc -l <"$1")" -ge 4 ]; do sleep 0.01; done
 		done' "$K" "$writer" &
 		pids="$pids $!"
 	done
@@ -215,6 +222,7 @@ appends_lose_nothing() {
 	limit sort "$K" | cmp - "$WORK/expected"
 }
 
+value first first
 value short short
 value long "$LONG"
 
@@ -456,9 +464,9 @@ others_append() {
 		exec 7>&-' "$K" && limit cmp "$WORK/shirt" "$K"
 }
 killed_before_it_writes() {
-	cp "$WORK/short" "$K"
-	in_shell "$1" 'exec 7>"$1"; kill -9 $$' "$K"
-	limit cmp "$WORK/short" "$K"
+	cp "$WORK/short" "$K" &&
+		exits_with 137 opened in_shell "$1" 'exec 7>"$1" && echo opened && kill -9 $$' "$K" &&
+		limit cmp "$WORK/short" "$K"
 }
 for shell in $ALL_SHELLS; do
 	check "$shell: exec 7> k; echo > k; exec 7>&-" later_value_stays "$shell"

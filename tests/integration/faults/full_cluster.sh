@@ -33,18 +33,22 @@ write_everywhere() {
 	done
 }
 
-leads() {
-	[ "$(leader_number 1 2 3)" = "$1" ]
+# The full node can hand leadership back before the request for the transfer is answered,
+# which then fails. So look for its election in its log.
+elects_full_node() {
+	select_node 3
+	mark_log
+	in_shell sh 'echo n3 >"$1"' "$WORK/m1/.leader"
+	new_log_has " leader-changed .* address=$(address_of 3) "
 }
 
 must "three nodes start" start_cluster 3
 check "the third one's disk is full" fill_disk_of 3
 check "its .status reports that" poll is_full 3
 check "writing works on all mounts" write_everywhere one
-check "leadership is transferred to the full node" \
-	in_shell sh 'echo n3 >"$1"' "$WORK/m1/.leader"
+check "leadership is transferred to the full node" poll elects_full_node
 check "writing works on all mounts meanwhile" write_everywhere two
-check "another node takes over" poll not leads 3
+check "another node takes over" poll leader_number 1 2
 
 check "the second one's disk is full, too" fill_disk_of 2
 check "its .status reports that" poll is_full 2

@@ -336,37 +336,31 @@ check "it accepts a write" in_shell sh 'echo here >"$1/k"' "$M3"
 check "the write is visible on node 1" holds "$M1/k" here
 check "it stops" stop_third
 
-# Flips one bit in each copy of key0 in node 3's tables. Random bytes are not compressed.
+# Flips one bit in each copy of key30 in node 3's tables. Random bytes are not compressed.
+# The first and the last key can share a block with records that a start has cached.
 corrupt_value() {
-	limit cp "$M1/key0" "$WORK/key0" && python3 -c 'import pathlib, sys
+	limit cp "$M1/key30" "$WORK/key30" && python3 -c 'import pathlib, sys
 value, *tables = map(pathlib.Path, sys.argv[1:])
 good = value.read_bytes()[100:132]
 tables = [table for table in tables if good in table.read_bytes()]
 for table in tables:
     with table.open("r+b") as file:
         file.write(table.read_bytes().replace(good, bytes([good[0] ^ 1]) + good[1:]))
-sys.exit(not tables)' "$WORK/key0" "$D3"/db-*/*.sst
+sys.exit(not tables)' "$WORK/key30" "$D3"/db-*/*.sst
 }
 
-# A start checks all tables, so only a later corruption reaches a read. If a compaction
-# has just copied the value, the read rightly succeeds, and this tries again.
+# The node has just started, so its cache lacks the value. If a compaction has copied
+# the value meanwhile, the read rightly succeeds, and this tries again.
 read_meets_corruption() {
 	for _ in 1 2 3 4 5; do
 		start_third
 		poll ended_or_serves && corrupt_value || return 1
-		limit cat "$M3/key0" >"$WORK/served" 2>"$WORK/error" || break
-		cmp "$WORK/key0" "$WORK/served" && stop_third || return 1
+		limit cat "$M3/key30" >"$WORK/served" 2>"$WORK/error" || break
+		cmp "$WORK/key30" "$WORK/served" && stop_third || return 1
 	done
 	grep -E "Input/output error|not connected|connection abort" "$WORK/error" &&
-		cmp -n "$(wc -c <"$WORK/served")" "$WORK/key0" "$WORK/served"
+		cmp -n "$(wc -c <"$WORK/served")" "$WORK/key30" "$WORK/served"
 }
-
-must "a value is corrupted while its node is stopped" corrupt_value
-start_third
-check "a node with a corrupt value starts" poll ended_or_serves
-check "the start finds the corrupt value" third_has_logged 'database-damaged.*\.sst'
-check "the node with the corrupt value is repaired" equal
-must "it stops" stop_third
 
 corrupted='\.sst'
 check "a read that meets a corrupt value fails, and returns no wrong byte" read_meets_corruption

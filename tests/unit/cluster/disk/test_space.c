@@ -24,6 +24,7 @@ struct fixture {
 	atomic_uint reports;
 	struct ballast ballast;
 	int reserve_rv;
+	int release_rv;
 	atomic_uint releases;
 	atomic_uint reservations;
 	struct ballast seen;
@@ -41,7 +42,7 @@ int __wrap_ballast_release(const struct ballast *ballast)
 {
 	assert_ptr_equal(ballast, &fixture->ballast);
 	fixture->releases++;
-	return 0;
+	return fixture->release_rv;
 }
 
 int __wrap_ballast_reserve(const struct ballast *ballast)
@@ -94,8 +95,9 @@ static void on_checked(void *ctx)
 	struct fixture *f = ctx;
 
 	assert_on_loop();
-	/* A full disk is reported only after the ballast was released. */
-	assert_false(f->space.full && f->ballast.state == BALLAST_RESERVED);
+	/* A full disk is reported only after the release, or its failure. */
+	assert_false(f->space.full && f->ballast.state == BALLAST_RESERVED &&
+		     f->release_rv == 0);
 	f->reported = f->space.full ? 1 : 2;
 	f->reports++;
 }
@@ -309,4 +311,51 @@ TEST(a_ballast_that_cannot_be_created_is_harmless, FIXTURE)
 	assert_int_equal(f->reservations, 2);
 	assert_int_equal(f->seen.bytes, 0);
 	assert_int_equal(f->reported, 0);
+}
+
+/* Returns after the next check, and any change of the ballast that it starts.
+ */
+static void check_again(struct fixture *f)
+{
+	f->written_bytes = SPACE_CHECK_BYTES;
+	loop_call(&f->loop, add_written, f);
+	wait_ballast(f);
+}
+
+/* Leaves all checks but the first to check_again(). */
+static void begin_without_timer(void *arg)
+{
+	struct fixture *f = arg;
+
+	begin(f);
+	assert_int_equal(uv_timer_stop(&f->space.timer), 0);
+}
+
+TEST(each_check_retries_a_reservation_that_lacked_descriptors, FIXTURE)
+{
+	f->ballast.bytes = 1;
+	f->ballast.state = BALLAST_RELEASED;
+	f->reserve_rv = -EMFILE;
+	loop_call(&f->loop, begin_without_timer, f);
+	wait_ballast(f);
+	assert_int_equal(f->reservations, 1);
+	assert_int_equal(f->reported, 2); /* The disk is not full. */
+	f->reserve_rv = 0;
+	check_again(f);
+	assert_int_equal(f->seen.state, BALLAST_RESERVED);
+}
+
+TEST(each_check_retries_a_release_that_lacked_descriptors, FIXTURE)
+{
+	f->reserve_bytes = UINT64_MAX;
+	f->ballast.bytes = 1;
+	f->ballast.state = BALLAST_RESERVED;
+	f->release_rv = -EMFILE;
+	loop_call(&f->loop, begin_without_timer, f);
+	wait_ballast(f);
+	assert_int_equal(f->releases, 1);
+	assert_int_equal(f->reported, 1);
+	f->release_rv = 0;
+	check_again(f);
+	assert_int_equal(f->seen.state, BALLAST_RELEASED);
 }

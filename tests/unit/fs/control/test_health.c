@@ -217,6 +217,18 @@ TEST(an_idle_loop_is_not_blocked)
 	assert_reason(&s, "blocked: ");
 }
 
+TEST(a_stuck_loop_gets_a_restart_as_its_remedy)
+{
+	struct node_status s = healthy_status(NODE_FOLLOWER);
+
+	s.loop_idle_ms = HEALTH_STUCK_MS;
+	assert_string_equal(problem_remedy(&examine(&s)->problems[0]),
+			    "restart the daemon");
+	s.saving_vote = true;
+	assert_string_equal(problem_remedy(&examine(&s)->problems[0]),
+			    "check this node's disk");
+}
+
 /* The text contains an address from an unauthenticated connection. */
 TEST(the_admission_text_stays_on_one_line)
 {

@@ -32,5 +32,5 @@ void get_check(const char *path, int rv);
 /* Prints the line "revision N" on standard error, unless --quiet is given. */
 void get_note_revision(const struct arguments *args, int64_t revision);
 
-/* Runs get --recursive. */
-int get_tree(const struct arguments *args);
+/* Runs get --recursive, and exits if that fails. */
+void get_tree(const struct arguments *args);

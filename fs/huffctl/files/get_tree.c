@@ -164,7 +164,7 @@ static int add_child(struct walk *w, int dir, const struct dirent *d,
 	int rv;
 
 	if (len + 1 + strlen(d->d_name) >= PATH_MAX) {
-		return -ENAMETOOLONG;
+		return -EOVERFLOW;
 	}
 	(void)stpcpy(stpcpy(path + len, len > 0 ? "/" : ""), d->d_name);
 	if (small != NULL && small->revision > w->result->revision) {
@@ -461,7 +461,7 @@ static void print_json(const struct spool *spool, const char *path,
 	(void)puts("]}");
 }
 
-int get_tree(const struct arguments *args)
+void get_tree(const struct arguments *args)
 {
 	struct result result = {0};
 	struct spool spool;
@@ -482,12 +482,8 @@ int get_tree(const struct arguments *args)
 			"\"%s\": not a directory; symbolic links are not followed",
 			args->path);
 	}
-	if (rv == -ENAMETOOLONG) {
-		output_die(ERR_EXIT_FAILURE,
-			   "\"%s\": a name or a path in it is too long",
-			   args->path);
-	}
-	get_check(result.path[0] == '\0' || rv == -ESTALE || rv == -E2BIG
+	get_check(result.path[0] == '\0' || rv == -ESTALE || rv == -E2BIG ||
+				  rv == -EOVERFLOW
 			  ? args->path
 			  : result.path,
 		  rv);
@@ -499,5 +495,4 @@ int get_tree(const struct arguments *args)
 		(void)print_entries(&spool, false, false);
 		(void)print_entries(&spool, false, true);
 	}
-	return 0;
 }

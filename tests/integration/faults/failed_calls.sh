@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Checks that no failed system call and no killed child makes import, revert or undo
+# Checks that no failed system call and no killed child makes import, revert, undo or get
 # exit with 0 after a wrong result; see lib/failed_calls.py for the scenarios.
 #
 # Usage: failed_calls.sh FAULT[,FAULT] SCENARIO...      FAULT: error or kill

@@ -127,6 +127,11 @@ check "the remedy can be followed" follow_remedy 2
 check "all members are equal again" all_equal 4
 
 if [ "${1:-}" != slow ]; then
+	must "n4 stops" stop_node_of 4
+	launch_node 4 --name "$(printf n%059d 4)"
+	must "n4 returns with a long name" poll eval 'ctl_on 1 member list | grep "^n0*04 .* ok$"'
+	check "a long name stays in its row on a terminal" exits_with 0 "00004 " \
+		limit script -qec "$HUFFCTL check --cluster --mount $WORK/m1" /dev/null
 	check "all stop" stop_cluster
 	finish
 fi

@@ -19,6 +19,17 @@
 
 enum { TICK_MS = 100 };
 
+int deadline_keep_fd(int fd)
+{
+	int rv = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+
+	if (rv < 0) {
+		rv = -errno;
+	}
+	(void)close(fd);
+	return rv;
+}
+
 /* The child writes one byte to `fd` when its result is complete. */
 static void run_child(void (*run)(void *data), void *shared, int fd)
 {

@@ -13,3 +13,9 @@
  */
 int deadline_run(void (*run)(void *data), bool (*extend)(const void *data),
 		 void *data, size_t size, int timeout_ms);
+
+/*
+ * Moves `fd` above 2, because the child closes 0 to 2. Closes `fd`, and returns
+ * the new descriptor or a negative errno.
+ */
+int deadline_keep_fd(int fd);

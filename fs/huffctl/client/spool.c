@@ -2,7 +2,6 @@
 #include "fs/huffctl/client/spool.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/deadline.h"
 #include "store/base/file.h"
 #include "store/format/command.h"
 
@@ -28,24 +28,11 @@ static const char *directory(void)
 	return access("/var/tmp", W_OK | X_OK) == 0 ? "/var/tmp" : P_tmpdir;
 }
 
-/* Moves `fd` above 2, because the child of deadline_run() closes 0 to 2. */
-static int move_above_standard(int fd)
-{
-	int rv = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
-
-	if (rv < 0) {
-		rv = -errno;
-	}
-	(void)close(fd);
-	return rv;
-}
-
 int spool_open(struct spool *spool)
 {
 	const int fd = memfd_create("huffctl", MFD_CLOEXEC);
 
-	*spool =
-		(struct spool){.fd = fd < 0 ? -errno : move_above_standard(fd)};
+	*spool = (struct spool){.fd = fd < 0 ? -errno : deadline_keep_fd(fd)};
 	return MIN(spool->fd, 0);
 }
 
@@ -60,7 +47,7 @@ int spool_create_file(void)
 		return -errno;
 	}
 	(void)unlink(path);
-	return move_above_standard(fd);
+	return deadline_keep_fd(fd);
 }
 
 int spool_explain(int rv, struct err *err)

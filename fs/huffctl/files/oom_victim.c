@@ -4,6 +4,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/deadline.h"
+
 #define SCORE_PATH "/proc/self/oom_score_adj"
 
 /* huffctl's own oom_score_adj, which the child inherits; -1 once written. */
@@ -14,9 +16,7 @@ void oom_victim_prepare(void)
 	const int fd = open(SCORE_PATH, O_WRONLY | O_CLOEXEC);
 
 	if (fd >= 0) {
-		/* Move it above 2, because the child closes 0 to 2. */
-		parent_fd = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
-		(void)close(fd);
+		parent_fd = deadline_keep_fd(fd);
 	}
 }
 

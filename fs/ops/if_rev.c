@@ -99,7 +99,11 @@ static bool may_write_to(const struct request *r, const struct inode *dir)
 	return (dir->mode & needed) == needed;
 }
 
-/* Refuses unless unlink(2) would let the user remove the file from `dir`. */
+/*
+ * Refuses unless unlink(2) would let the user remove the file from `dir`. Root
+ * passes even without CAP_DAC_OVERRIDE, because a request names no
+ * capabilities.
+ */
 static int check_removal(struct request *r, const struct inode *inode,
 			 const struct inode *dir)
 {

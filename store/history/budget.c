@@ -47,7 +47,11 @@ bool budget_is_on(const struct history *history)
 		!atomic_load(&store->history.lacks_space));
 }
 
-/* Returns the size that leaves free_bytes_min, and room for a compaction. */
+/*
+ * Returns the size that leaves undo_free_bytes_min(), and room for a
+ * compaction. Even on a full disk, it allows the named points and a little
+ * more.
+ */
 static uint64_t disk_allows(const struct store *store, uint64_t space,
 			    uint64_t named)
 {

@@ -379,7 +379,10 @@ static int read_event(struct changes *changes)
 	return 0;
 }
 
-/* Returns true if no older event can rewrite the newest change. */
+/*
+ * Returns true if no older event can rewrite the newest change, or if the
+ * window is too full to wait for one.
+ */
 static bool is_settled(const struct changes *changes)
 {
 	const struct change *newest = changes->window;

@@ -66,7 +66,7 @@ static int64_t compare(struct mount_call *call)
 		}
 	}
 	free(path);
-	if (ferror(plan->files)) {
+	if (ferror(plan->files) || (rv == 0 && !feof(plan->files))) {
 		rv = spool_explain(-EIO, &p.err);
 	} else if (probe_error() != 0) {
 		rv = present_fail_probe(&p);

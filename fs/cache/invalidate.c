@@ -24,11 +24,11 @@
 #define FUSE_USE_VERSION 314
 
 #include <fuse_lowlevel.h>
-#include <uthash.h>
 #include <utlist.h>
 
 #include "fs/cache/revalidate.h"
 #include "store/base/check.h"
+#include "store/base/hash_table.h"
 
 enum {
 	REVALIDATE_MINOR = 33, /* The protocol of Linux 5.11. */

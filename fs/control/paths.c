@@ -5,9 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <uthash.h>
-
 #include "store/base/check.h"
+#include "store/base/hash_table.h"
 #include "store/format/version.h"
 
 /* ---- Without the name index ------------------------------------------- */

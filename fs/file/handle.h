@@ -19,7 +19,6 @@
 
 #include <stdatomic.h>
 
-#include <uthash.h>
 #include <utlist.h>
 
 #include "fs/control/stale.h"
@@ -27,6 +26,7 @@
 #include "fs/request/request.h"
 #include "fs/saved/ledger.h"
 #include "store/base/check.h"
+#include "store/base/hash_table.h"
 
 /* The timing of deferred creates; see deferred.h. */
 enum {

@@ -24,7 +24,6 @@
 #include <string.h>
 
 #include <fuse_lowlevel.h>
-#include <uthash.h>
 
 #include "cluster/node/node.h"
 #include "fs/control/last_error.h"
@@ -33,6 +32,7 @@
 #include "fs/request/share.h"
 #include "fs/syscall/barrier_reuse.h"
 #include "fs/syscall/retries.h"
+#include "store/base/hash_table.h"
 #include "store/base/workqueue.h"
 
 enum { INTERRUPT_GRACE_MS = 1000, LARGE_TRUNCATION_BYTES = 1024 * 1024 };

@@ -7,9 +7,8 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include <uthash.h>
-
 #include "store/base/check.h"
+#include "store/base/hash_table.h"
 
 #define KIB ((size_t)1 << 10)
 #define MIB ((size_t)1 << 20)

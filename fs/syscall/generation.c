@@ -9,9 +9,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include <uthash.h>
-
 #include "store/base/check.h"
+#include "store/base/hash_table.h"
 #include "store/format/command.h"
 
 /* A thread's last LOOKUP. `ino` is 0 unless it found a directory. */

@@ -10,8 +10,7 @@
  */
 #pragma once
 
-#include <uthash.h>
-
+#include "store/base/hash_table.h"
 #include "store/base/thread.h"
 #include "store/format/expiry.h"
 

@@ -19,7 +19,6 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include <uthash.h>
 #include <utlist.h>
 #include <xxhash.h>
 
@@ -28,6 +27,7 @@
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/plan/probe.h"
 #include "store/base/check.h"
+#include "store/base/hash_table.h"
 #include "store/base/timestamp.h"
 #include "store/format/event_line.h"
 

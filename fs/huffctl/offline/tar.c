@@ -15,11 +15,11 @@
 
 #include <archive.h>
 #include <archive_entry.h>
-#include <uthash.h>
 
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/progress.h"
 #include "store/base/check.h"
+#include "store/base/hash_table.h"
 #include "store/base/timestamp.h"
 
 enum { BUFFER_BYTES = 256 * 1024 };

@@ -10,6 +10,7 @@
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/base/err.h"
+#include "store/base/hash_table.h"
 #include "store/base/logger.h"
 #include "store/base/random.h"
 #include "store/base/thread.h"
@@ -215,6 +216,24 @@ TEST(a_failed_check_aborts)
 	assert_aborts(reach_the_unreachable, "unreachable: here\n");
 	assert_aborts(wrong_thread, "thread.c");
 	assert_aborts(start_with_long_name, "thread.c");
+}
+
+#undef uthash_malloc
+#define uthash_malloc(size) NULL /* NOLINT(readability-identifier-naming) */
+
+static void add_without_memory(void)
+{
+	struct item {
+		int key;
+		UT_hash_handle hh;
+	} item = {0}, *table = NULL;
+
+	HASH_ADD_INT(table, key, &item);
+}
+
+TEST(a_hash_table_without_memory_aborts)
+{
+	assert_aborts(add_without_memory, "check failed: out of memory\n");
 }
 
 TEST(checked_allocators_never_return_null)

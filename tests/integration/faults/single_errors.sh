@@ -47,23 +47,22 @@ transaction() {
 	must "the node starts again" node_serves 1
 }
 
-# Fails each buffer of getline(3) in turn. A revert must print its list or change nothing.
-revert_prints_or_fails() {
-	for n in $(seq 100); do
-		in_shell sh 'echo 2 >"$1"' "$M/listed" || return 1
-		if with_failed_malloc $GETLINE_BYTES "$n" revert --yes "$M/listed" --to "$1" >"$WORK/list"; then
-			grep listed "$WORK/list" || return 1
-		else
-			holds "$M/listed" 2 || return 1
-		fi
-		[ ! -e "$FAILALLOC" ] || break
+# Fails each buffer of getline(3) in turn, until none is left. Some serve to print the
+# list, and one to compare it with the files again.
+revert_fails_without_buffer() {
+	n=1
+	until with_failed_malloc "$GETLINE_BYTES" "$n" revert --yes "$M/listed" --to "$1"; do
+		[ ! -e "$FAILALLOC" ] && holds "$M/listed" 2 || return 1
+		n=$((n + 1))
 	done
 	rm "$FAILALLOC" && [ "$n" -gt 1 ]
 }
 
 list() {
 	must "a file is written" in_shell sh 'echo 1 >"$1"' "$M/listed"
-	check "revert applies no list that it could not print" revert_prints_or_fails "$(limit cat "$M/.revision")"
+	revision=$(limit cat "$M/.revision")
+	must "the file is changed" in_shell sh 'echo 2 >"$1"' "$M/listed"
+	check "revert applies no list that it could not read" revert_fails_without_buffer "$revision"
 }
 
 # A socket cannot be opened, so one that covers .revision makes its next read fail.

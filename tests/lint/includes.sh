@@ -8,7 +8,7 @@
 # - The folders of huffctl may also include the headers in fs/huffctl.
 # - A private header (*_i.h) stays in its folder.
 # - Only fs/ uses libfuse, only cluster/ libuv and libraft, and only store/db/
-#   RocksDB.
+#   RocksDB. uthash comes through store/base/hash_table.h.
 # - huffctl and the wire codec use nothing that needs a running node.
 # - The files of fs/ops do not use each other in a cycle.
 
@@ -37,6 +37,7 @@ violations() {
 			return $1 ~ /^(tests\/unit\/)?store\/db\// &&
 			    $1 != "store/db/db.h"
 		if ($1 ~ /^(tests|examples)\//) return 1
+		if ($2 == "uthash.h") return $1 == "store/base/hash_table.h"
 		if ($2 ~ /^fuse/) return $1 ~ /^fs\//
 		if ($2 ~ /^(uv|raft)(\.h|\/)/) return $1 ~ /^cluster\//
 		return 1

@@ -164,7 +164,7 @@ static int add_child(struct walk *w, int dir, const struct dirent *d,
 	int rv;
 
 	if (len + 1 + strlen(d->d_name) >= PATH_MAX) {
-		return -EOVERFLOW;
+		return -ENAMETOOLONG;
 	}
 	(void)stpcpy(stpcpy(path + len, len > 0 ? "/" : ""), d->d_name);
 	if (small != NULL && small->revision > w->result->revision) {
@@ -482,8 +482,12 @@ void get_tree(const struct arguments *args)
 			"\"%s\": not a directory; symbolic links are not followed",
 			args->path);
 	}
-	get_check(result.path[0] == '\0' || rv == -ESTALE || rv == -E2BIG ||
-				  rv == -EOVERFLOW
+	if (rv == -ENAMETOOLONG) {
+		output_die(ERR_EXIT_FAILURE,
+			   "\"%s\": a name or a path in it is too long",
+			   args->path);
+	}
+	get_check(result.path[0] == '\0' || rv == -ESTALE || rv == -E2BIG
 			  ? args->path
 			  : result.path,
 		  rv);

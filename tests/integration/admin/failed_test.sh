@@ -26,7 +26,7 @@ keeps_logs() {
 check "a failed check keeps the logs, and nothing else" keeps_logs 'check wrong false; stop_cluster; finish'
 check "a failure beside a hung mount keeps the logs" keeps_logs 'freeze "$(pid_of 1)"; must wrong false'
 must "a test passes" inner_test 'check stop stop_cluster; finish'
-check "a test that passes keeps nothing" is_absent "$KEPT"
+check "a test that passes keeps nothing" test ! -e "$KEPT"
 
 # bare_test COMMANDS: runs a test without a node.
 bare_test() {

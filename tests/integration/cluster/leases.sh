@@ -69,9 +69,8 @@ check_delays() {
 }
 
 has_mark() {
-	limit "$HUFFCTL" dump --data-dir "$WORK/d1" >"$WORK/dump" &&
-		grep -x "meta $(printf leases | od -An -tx1 | tr -d ' ') 01" \
-			"$WORK/dump"
+	limit "$HUFFCTL" dump --data-dir "$WORK/d1" >"$WORK/dump" || return 2
+	grep -x "meta $(printf leases | od -An -tx1 | tr -d ' ') 01" "$WORK/dump"
 }
 
 check "an unknown mode is refused" exits_with 2 "is not quorum or lease" \

@@ -172,7 +172,7 @@ keep_partition() {
 		heal
 		return
 	fi
-	# Each client may still be completing an earlier operation.
+	# Each node has two clients, and each may still be completing an earlier operation.
 	reads=$(($(successes read) + 2 * NODES)) writes=$(($(successes 'set|append') + 2 * NODES))
 	pause "$1"
 	poll has_dropped_packets && poll clients_pass "$reads" "$writes" && heal

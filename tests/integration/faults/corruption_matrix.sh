@@ -339,7 +339,7 @@ check "it stops" stop_third
 # Flips one bit in each copy of key30 in node 3's tables. Random bytes are not compressed.
 # The first and the last key can share a block with records that a start has cached.
 corrupt_value() {
-	limit cp "$M1/key30" "$WORK/key30" && python3 -c 'import pathlib, sys
+	python3 -c 'import pathlib, sys
 value, *tables = map(pathlib.Path, sys.argv[1:])
 good = value.read_bytes()[100:132]
 tables = [table for table in tables if good in table.read_bytes()]
@@ -352,9 +352,10 @@ sys.exit(not tables)' "$WORK/key30" "$D3"/db-*/*.sst
 # The node has just started, so its cache lacks the value. If a compaction has copied
 # the value meanwhile, the read rightly succeeds, and this tries again.
 read_meets_corruption() {
+	limit cp "$M1/key30" "$WORK/key30" || return 1
 	for _ in 1 2 3 4 5; do
 		start_third
-		poll ended_or_serves && corrupt_value || return 1
+		poll ended_or_serves && freeze "$(pid_of 3)" && corrupt_value && kill -CONT "$(pid_of 3)" || return 1
 		limit cat "$M3/key30" >"$WORK/served" 2>"$WORK/error" || break
 		cmp "$WORK/key30" "$WORK/served" && stop_third || return 1
 	done

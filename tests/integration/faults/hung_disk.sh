@@ -10,7 +10,7 @@ need_fuse
 need_bad_disk
 
 BOUND=3000 # The longest allowed call in ms: the request timeout and a second.
-TRIES=0
+TRIES=0 CHECKED=0
 
 # try TEXT SCRIPT: starts the script in the background, so that all timeouts run
 # concurrently. Each script has its own directory, because the kernel serialises
@@ -46,39 +46,32 @@ failed_in_time() {
 }
 
 prepare() {
-	in_shell sh 'for i in $(seq 20); do
+	in_shell sh 'for i in $(seq 30); do
 		mkdir -p "$1/d$i/sub" && echo v1 >"$1/d$i/key" || exit 1
 	done' "$MNT"
 }
 
-# if_refused TEXT COMMAND...: if that script got EROFS, the command must succeed.
-if_refused() {
-	number=$(grep -lxF -- "$1" "$WORK"/try.*.text) || return 1
-	shift
-	not grep -q "Read-only file system" "${number%.text}.said" && return
-	REFUSED=$((REFUSED + 1))
-	"$@"
+# Expects that some change got EROFS, and that each of those has left its directory alone.
+refused_are_not_applied() {
+	refused=$(grep -l "Read-only file system" "$WORK"/try.*.said) || return 1
+	for said in $refused; do
+		number=$(basename "$said" .said | tr -dc '0-9')
+		cat "$WORK/try.$number.text"
+		is "key sub" in_shell sh 'cd "$1" && echo *' "$MNT/d$number" &&
+			holds "$MNT/d$number/key" v1 || return 1
+	done
 }
 
-refused_are_not_applied() {
-	REFUSED=0
-	for try in "$WORK"/try.*.text; do
-		dir=$MNT/d$(basename "$try" .text | tr -dc '0-9')
-		case $(cat "$try") in
-		mkdir) if_refused mkdir is_absent "$dir/dir" ;;
-		rmdir) if_refused rmdir limit test -d "$dir/sub" ;;
-		rm) if_refused rm limit test -f "$dir/key" ;;
-		mv) if_refused mv is_absent "$dir/key2" ;;
-		O_EXCL) if_refused O_EXCL is_absent "$dir/x" ;;
-		"echo > new") if_refused "echo > new" is_absent "$dir/new" ;;
-		"echo >>") if_refused "echo >>" holds "$dir/key" v1 ;;
-		esac || {
-			echo "applied: $(cat "$try")"
-			return 1
-		}
+# Waits for the scripts that have started since the last call, and checks each.
+check_tries() {
+	while [ "$CHECKED" -lt "$TRIES" ]; do
+		CHECKED=$((CHECKED + 1))
+		eval "wait \$try_pid_$CHECKED"
+		text=$(cat "$WORK/try.$CHECKED.text")
+		[ "$text" != ": >" ] || continue # A shell ignores errors of close(2).
+		check "$text returns in time without a false success" \
+			failed_in_time "$CHECKED" "$text"
 	done
-	echo "$REFUSED changes were refused"
-	[ "$REFUSED" -gt 0 ]
 }
 
 # health_reports WORD: succeeds if a line of .health has that reason.
@@ -89,7 +82,7 @@ health_reports() {
 # killed SCRIPT: starts the script and expects SIGKILL to end it within a
 # second.
 killed() {
-	in_shell bash "$1" "$MNT/d20" &
+	in_shell bash "$1" "$MNT/d30" &
 	victim=$!
 	poll waits_in_mount || return 1
 	for pid in $(waiting_pids); do
@@ -99,7 +92,7 @@ killed() {
 }
 
 waiting_pids() {
-	pgrep -f -- "$MNT/d20" | while read -r pid; do
+	pgrep -f -- "$MNT/d30" | while read -r pid; do
 		[ "$pid" != "$$" ] && echo "$pid"
 	done
 }
@@ -138,15 +131,14 @@ check ".status.json answers meanwhile" \
 	within 1000 timeout 2 cp "$MNT/.status.json" "$WORK/status.json"
 check ".health says that the disk is slow" poll health_reports slow-disk
 check ".status.json is valid JSON" python3 -m json.tool "$WORK/status.json"
-number=0
-while [ "$number" -lt "$TRIES" ]; do
-	number=$((number + 1))
-	eval "wait \$try_pid_$number"
-	text=$(cat "$WORK/try.$number.text")
-	[ "$text" != ": >" ] || continue # A shell ignores errors of close(2).
-	check "$text returns in time without a false success" \
-		failed_in_time "$number" "$text"
-done
+check_tries
+# The node has noticed the hang by now, and refuses changes.
+try "a later echo > new" 'echo v2 >"$1/new"'
+try "a later echo >>" 'echo v2 >>"$1/key"'
+try "a later mkdir" 'mkdir "$1/dir"'
+try "a later rm" 'rm "$1/key"'
+try "a later mv" 'mv "$1/key" "$1/key2"'
+check_tries
 check ".status still answers" within 1000 status_of state
 
 rm "$SLOWSYNC"

@@ -91,7 +91,7 @@ must "both limits are lowered below the tree" \
 check "an unchanged file above the limits passes" both_pass
 
 rm "$S/large" "$S/link"
-must "the disk is nearly full" poll eval 'leave_free 20 && ! has_ballast'
+must "the disk is nearly full" poll eval 'leave_free 20 && not has_ballast'
 check "a small import frees a nearly full disk" eval 'both_pass && is small limit ls "$D"'
 
 must "the disk has room" leave_free 2000

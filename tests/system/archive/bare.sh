@@ -61,7 +61,7 @@ start() {
 # stop ROOT I
 stop() {
 	limit umount "$1/m$2" && poll has_ended "$(cat "$WORK/n$2.pid")" &&
-		wait "$(cat "$WORK/n$2.pid")"
+		wait "$(cat "$WORK/n$2.pid")" && untrack_pid "$(cat "$WORK/n$2.pid")"
 }
 
 names_functions() {

@@ -52,7 +52,7 @@ restart() {
 }
 # After this, neither node has an address from an earlier connection.
 restart_both() {
-	stop_cluster && launch_node 1 --advertise "$(name_of 1)" "$@" &&
+	stop_any_nodes && launch_node 1 --advertise "$(name_of 1)" "$@" &&
 		launch_node 2 --advertise "$(name_of 2)" "$@"
 }
 check "two members are known by name" named_cluster

@@ -296,6 +296,32 @@ set_ecn() {
 	echo "$2" | ip netns exec "machine$1" tee /proc/sys/net/ipv4/tcp_ecn
 }
 
+# The check of release 0.15.0 accepts any table.
+add_old_nftables() {
+	on "$1" huffctl deploy add --yes /mnt/kv/nftables /etc/nftables.d --service nftables --one-at-a-time \
+		--check 'nft -c -f /etc/nftables.conf' --reload reload-nftables
+}
+
+# rejects WHAT REASON TEXT
+rejects() {
+	must "nftables: a file has $1" edit nftables/web.nft "$3"
+	check "nftables: all machines reject $1" poll is 3 run 1 "huffctl deploy status | grep -c 'rejected.*$2'"
+}
+
+follow_nftables_notes() {
+	must "nftables has a harmless table that no reload resets" edit nftables/web.nft 'table inet web { }'
+	must "nftables is deployed as in release 0.15.0" on_all add_old_nftables
+	check "nftables: add names a table that no reload resets" \
+		fails_with "no reload resets table inet web" add_service 1 nftables 2
+	check "nftables: each machine follows the upgrade notes" on_all follow_docs "Reset another table of nftables"
+	check "nftables: add accepts a table that a reload resets" on_all add_service nftables 2
+	survives "nftables with another table" file 1 "no member can connect" \
+		nftables/web.nft "$(rules 8704 | sed s/shared/web/)"
+	must "that table is removed" on 1 rm /mnt/kv/nftables/web.nft
+	must "the deployments end" all_deployed
+	check "nftables: a reload deletes a table whose file is gone" lacks web on_all on nft list tables
+}
+
 scenario_nftables() {
 	must "another program has rules" on_all on nft add table ip other
 	must "nftables is prepared" on_all follow_docs nftables
@@ -303,7 +329,15 @@ scenario_nftables() {
 	check "nftables: a second preparation adds no line" is 1 on 1 grep -c '^include' /etc/nftables.conf
 	must "there is a key to read" edit key value
 	must "nftables has rules" edit nftables/shared.nft "$(rules 8740)"
-	must "nftables is deployed" on_all add_service nftables 2
+	follow_nftables_notes
+	rejects "a fatal rule in another table" "resets table inet mail" "$(rules 8704 | sed s/shared/mail/)"
+	rejects "a table of another family" "resets table ip shared" 'add table shared'
+	rejects "a chain in another program's table" "No such file" \
+		'add chain ip other input { type filter hook input priority 0; policy drop; }'
+	must "a file only mentions a table, and names an interface" edit nftables/web.nft '# table inet mail
+		add chain inet shared web
+		add rule inet shared web oif eth0 accept comment "table inet mail"'
+	check "nftables: a comment on another table passes the check" all_deployed
 	survives nftables file 1 "no member can connect" nftables/shared.nft "$(rules 8704)"
 	must "the rules forbid new connections to the members" \
 		edit nftables/shared.nft "$(rules 8740 'tcp dport 8740 ct state new drop')"

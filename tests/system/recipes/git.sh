@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Follows docs/recipes/git.md.
+# Follows docs/recipes/git.md, and the upgrade notes for its secrets.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"
 . "$(dirname "$0")/recipe_lib.sh"
@@ -17,6 +17,26 @@ revision_of() {
 # Commit times count in seconds, so only a later second shows the need for --touch.
 is_after() {
 	[ "$(date +%s)" -gt "$1" ]
+}
+
+serve_site() {
+	echo 'server { listen 8080; root /mnt/kv/site; } server { listen 8081; root /srv/site; }' |
+		write_file "$1" /etc/nginx/conf.d/site.conf &&
+		run "$1" 'huffctl deploy add --yes /mnt/kv/site /srv/site; systemctl restart nginx'
+}
+
+# answers I STATUS [PAGE]: waits for that status from the mount and from the deployment.
+answers() {
+	for port in 8080 8081; do
+		poll is "$2" on "$1" curl -so /dev/null -w '%{http_code}' "localhost:$port/${3:-index.html}" || return 1
+	done
+}
+
+is_private() {
+	all_deployed || return 1
+	for top in /mnt/kv /srv; do
+		fails_with "Permission denied" on "$1" runuser -u nobody -- cat "$top/site/index.html" || return 1
+	done
 }
 
 must "three machines form a cluster" form_cluster
@@ -36,6 +56,22 @@ check "an unchanged file has raised no event" is "$UNCHANGED" revision_of style.
 check "an import without --touch suggests it" exits_with 0 "use --touch" in_home 1 \
 	'git -C site archive main | huffctl import --dry-run - /mnt/kv/site'
 
+must "nginx serves the files, and a deployment of them" on_all serve_site
+must "the hook has the umask that release 0.15.0 advised for secrets" in_home 1 \
+	'cd /mnt/kv/site.git; sed -i s/=022/=077/ hooks/post-receive; hooks/post-receive'
+check "nginx cannot read the files with that umask" on_all answers 403
+check "the upgrade notes run" follow_docs 1 "Keep the files from git private"
+check "nginx serves the files after the upgrade notes" on_all answers 200
+check "other accounts cannot read the files after the upgrade notes" on_all is_private
+check "the upgrade notes run again" follow_docs 2 "Keep the files from git private"
+must "the directory is open, as without that advice" on 1 install -d -m 755 -g root /mnt/kv/site
+check "the recipe closes the directory" follow_docs 1 "Create the repository" 2
+must "a page is added" in_home 1 'cd site; echo secret >new.html; git add .; git commit -qm "Add a secret"
+	git push -q /mnt/kv/site.git main'
+check "nginx serves a new file of a closed directory" on_all answers 200 new.html
+check "a push leaves the directory closed" on_all is_private
+must "that page is removed" in_home 1 'cd site; git revert --no-edit HEAD; git push -q /mnt/kv/site.git main'
+
 must "machine 1 shuts down" shut_down 1
 check "another machine takes a push while the first is down" in_home 2 'git clone -q /mnt/kv/site.git
 	cd site; git rm -q style.css; git commit -qm "Remove the style"; git push -q'
@@ -45,7 +81,7 @@ check "the hook deploys again when it is run by hand" in_home 3 \
 	'cd /mnt/kv/site.git; hooks/post-receive; grep welcome ../site/index.html'
 
 check "a machine stops importing" follow_docs 2 "Stop importing"
-check "the way out keeps all commits" is 3 on 2 git -C /srv/site.git rev-list --count main
+check "the way out keeps all commits" is 5 on 2 git -C /srv/site.git rev-list --count main
 check "both repositories take a push after the way out" in_home 2 'cd site; echo later >index.html
 	git commit -qam "Change the page"; git push -q; git push -q /srv/site.git main'
 check "the way out keeps the files, and imports no later push" is welcome on 3 cat /mnt/kv/site/index.html

@@ -16,6 +16,8 @@ huffleraft_given_options: >-
 huffleraft_option_words: >-
   {{ huffleraft_given_options | regex_replace('\n', ' ') if huffleraft_given_options is string
      else huffleraft_given_options | map('quote') | join(' ') }}
+huffleraft_unquoted_options: >-
+  {{ huffleraft_option_words | regex_replace('"[^"]*"|\x27[^\x27]*\x27', 'quoted') }}
 huffleraft_witness_hosts: >-
   {{ [huffleraft_witnesses or []] | flatten | join(' ') | regex_findall('[^][\s,"\x27]+') }}
 huffleraft_entries: >-

@@ -358,7 +358,8 @@ const struct subcommand subcommands[] = {
 		 "lock is lost, it ends COMMAND and its descendants before another holder\n"
 		 "starts its own, and exits with 79. HUFFLERAFT_FENCE has the fencing number.\n"
 		 "\n"
-		 "  $ huffctl lock /mnt/kv/backup.lock -- backup --all\n",
+		 "  # mkdir -p -m 700 /mnt/kv/locks\n"
+		 "  # huffctl lock /mnt/kv/locks/backup -- backup --all\n",
 	 .options =
 		 "no-wait: exit with 75 if the lock is held\n"
 		 "timeout: exit with 75 if it is still held after this time\n"

@@ -68,11 +68,20 @@ static bool check_up_to_date(struct survey *s, const struct reports_row *row)
 	       (uint64_t)json_integer_value(json_object_get(s->digests, path));
 }
 
+/* Returns true for a row that only this machine's stored arguments give. */
+static bool is_unregistered(const struct reports_row *row)
+{
+	return !row->has_report && row->source.mount[0] == '\0';
+}
+
 static const char *determine_state(struct survey *s,
 				   const struct reports_row *row)
 {
 	if (!row->member->online) {
 		return "unknown: the member is offline";
+	}
+	if (is_unregistered(row)) {
+		return "no report: the cluster does not know it, as after huffctl leave";
 	}
 	if (!row->has_report) {
 		return "no report: its huffleraft-deploy@ unit is stopped, or cannot write";
@@ -207,6 +216,23 @@ static void print_notes(struct reports_row *row)
 	}
 }
 
+static void print_remedy(const struct deploy_unit *unit, void *reports)
+{
+	const struct reports_row *row =
+		find_or_add_own_row(reports, unit->directory);
+	char *command;
+
+	if (row == NULL || !is_unregistered(row)) {
+		return;
+	}
+	command = deploy_unit_command(unit);
+	(void)printf("%s: add %s again, or remove it:\n    %s\n"
+		     "    huffctl deploy remove %s\n",
+		     report_label(row->member), row->directory, command,
+		     output_word(unit->directory));
+	free(command);
+}
+
 int deploy_status(const struct arguments *args)
 {
 	static const struct column columns[] = {{"DIRECTORY", 0},
@@ -251,25 +277,40 @@ int deploy_status(const struct arguments *args)
 	for (size_t i = 0; i < r->n; i++) {
 		print_notes(&r->rows[i]);
 	}
+	(void)deploy_unit_each(r->mount, print_remedy, r, NULL);
 	json_decref(table);
 	json_decref(s->digests);
 	return is_ok ? 0 : ERR_EXIT_FAILURE;
 }
 
+static void set_true(const struct deploy_unit *unit, void *flag)
+{
+	(void)unit;
+	*(bool *)flag = true;
+}
+
+/*
+ * Looks only at this machine's files and at .stale: without deployments, doctor
+ * must not wait for the cluster.
+ */
+static bool may_have_deployments(const char *mount)
+{
+	char unused[REPORT_FILE_MAX];
+	bool has_own = false;
+
+	(void)deploy_unit_each(mount, set_true, &has_own, NULL);
+	return has_own || control_text(mount, ".stale/" DEPLOY_REPORTS_DIR,
+				       unused, NULL) != -ENOENT;
+}
+
 bool deploy_diagnose(const char *mount, const struct report *node,
 		     struct machine_finding *out)
 {
-	char unused[REPORT_FILE_MAX];
 	struct survey *s;
 	struct err err;
 
-	/*
-	 * Look in .stale first: without deployments, doctor must not wait for
-	 * the cluster.
-	 */
 	if (mount == NULL || node == NULL || !node->has_quorum ||
-	    control_text(mount, ".stale/" DEPLOY_REPORTS_DIR, unused, NULL) ==
-		    -ENOENT) {
+	    !may_have_deployments(mount)) {
 		return false;
 	}
 	*out = (struct machine_finding){

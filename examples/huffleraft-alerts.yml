@@ -99,3 +99,44 @@ groups:
         annotations:
           summary: The cluster still runs at the version of an older release.
           remedy: Upgrade the remaining members, then run "huffctl upgrade finish".
+
+      # The remaining rules need node_exporter, and the cron jobs of operations.md and
+      # mirror.md. The first leaves out the topics that the rules above cover, and
+      # dropped history, whose warning lasts for days whatever you do.
+      - alert: HuffleraftDoctorWarns
+        expr: >
+          max without (level) (huffleraft_doctor_findings{level=~"warning|error",
+          topic!~"health|crash|quorum|quota|certificate|upgrade|history"})
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "huffctl doctor on {{ $labels.instance }} reports a problem under the topic {{ $labels.topic }}."
+          remedy: Run "huffctl doctor" as root on that machine.
+
+      # This rule is silent until the first machine has the job.
+      - alert: HuffleraftDoctorMissing
+        expr: >
+          count(count by (host) (label_replace(up{job="huffleraft"} == 1,
+          "host", "$1", "instance", "(.+?)(:[0-9]+)?")))
+          > count(count by (instance) (huffleraft_doctor_findings))
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The findings of "huffctl doctor" arrive from only some of the members.
+          remedy: Check the cron job and node_exporter where huffleraft_doctor_findings is missing.
+
+      - alert: HuffleraftOldProgram
+        expr: huffleraft_doctor_findings{topic="program"}
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "The daemon on {{ $labels.instance }} still runs the program from before an upgrade."
+          remedy: Run "systemctl reload huffleraft", on one machine at a time.
+
+      - alert: HuffleraftFileOutdated
+        expr: time() - node_textfile_mtime_seconds{file=~".*huffleraft-(doctor|mirror)[^/]*"} > 600
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} on {{ $labels.instance }} is no longer renewed."
+          remedy: If the file is a mirror's, read that mirror's journal. Otherwise check cron, and run the job by hand.

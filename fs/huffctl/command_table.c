@@ -18,6 +18,7 @@ const struct command_option command_options[COMMAND_OPTIONS_MAX] = {
 	{"quiet", 'q', VALUE_FLAG, FIELD(quiet)},
 	{"print-revision", 0, VALUE_FLAG, FIELD(prints_revision)},
 	{"json", 0, VALUE_FLAG, FIELD(json)},
+	{"metrics", 0, VALUE_FLAG, FIELD(metrics)},
 	{"learner", 0, VALUE_FLAG, FIELD(learner)},
 	{"witness", 0, VALUE_FLAG, FIELD(witness)},
 	{"no-inotify", 0, VALUE_FLAG, FIELD(no_inotify)},
@@ -105,7 +106,9 @@ const struct subcommand subcommands[] = {
 		 "If the node is down, it says why.\n"
 		 "\n"
 		 "  $ huffctl doctor\n",
-	 .options = ANY_NODE "json: print the findings as JSON\n"},
+	 .options = ANY_NODE
+	 "json: print the findings as JSON\n"
+	 "metrics: count them for Prometheus, and exit with 0\n"},
 	{.name = "init",
 	 .run = init_run,
 	 .summary = "create a cluster, and print its invitation",

@@ -62,6 +62,7 @@ struct arguments {
 	bool ephemeral;
 	bool yes;
 	bool json;
+	bool metrics;
 	bool wait;
 	bool no_wait;
 	bool watch;

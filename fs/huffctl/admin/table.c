@@ -207,6 +207,36 @@ void table_print_findings(const struct page *page, const json_t *diagnosis)
 	}
 }
 
+#define METRIC "huffleraft_doctor_findings"
+
+void table_print_metrics(FILE *f, const json_t *diagnosis)
+{
+	const json_t *findings = json_object_get(diagnosis, "findings");
+	json_t *counts = json_object(); /* The keys are the labels. */
+
+	for (size_t i = 0; i < json_array_size(findings); i++) {
+		const json_t *finding = json_array_get(findings, i);
+		char labels[2 * REPORT_WORD_MAX];
+		json_int_t n;
+
+		(void)snprintf(
+			labels, sizeof(labels), "topic=\"%s\",level=\"%s\"",
+			text_of(finding, "topic"), text_of(finding, "level"));
+		n = json_integer_value(json_object_get(counts, labels));
+		CHECK(json_object_set_new(counts, labels,
+					  json_integer(n + 1)) == 0);
+	}
+	(void)fputs("# HELP " METRIC " The findings of huffctl doctor.\n"
+		    "# TYPE " METRIC " gauge\n",
+		    f);
+	for (void *at = json_object_iter(counts); at != NULL;
+	     at = json_object_iter_next(counts, at)) {
+		(void)fprintf(f, METRIC "{%s} %lld\n", json_object_iter_key(at),
+			      json_integer_value(json_object_iter_value(at)));
+	}
+	json_decref(counts);
+}
+
 /* ---- Locks ------------------------------------------------------------- */
 
 static json_t *text_cell(const char *text)

@@ -13,6 +13,9 @@ void table_print_status(const struct page *page, const struct report *report);
 /* Prints the findings in a result of diagnose(), each with its remedy. */
 void table_print_findings(const struct page *page, const json_t *diagnosis);
 
+/* Counts those findings by topic and level, for Prometheus. */
+void table_print_metrics(FILE *f, const json_t *diagnosis);
+
 /*
  * Prints a heading and the locks in the contents of .locks, sorted by path. The
  * holders and waiters of one file keep their order.

@@ -227,3 +227,99 @@ tests:
         eval_time: 24h
         exp_samples:
           - {labels: '{alertname="HuffleraftUpgradeUnfinished", instance="a"}', value: 1}
+
+  - name: doctor finds a problem that lasts, even if its level changes
+    interval: 1m
+    input_series:
+      - series: 'huffleraft_doctor_findings{instance="a", topic="deploy", level="warning"}'
+        values: 1x9 stale
+      - series: 'huffleraft_doctor_findings{instance="a", topic="deploy", level="error"}'
+        values: _x10 1x10
+      - series: 'huffleraft_doctor_findings{instance="b", topic="deploy", level="warning"}'
+        values: 1x19 stale
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 19m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="HuffleraftDoctorWarns", instance="a"}', value: 1}
+
+  - name: doctor finds two voters, an upgrade, dropped history, and the broken links of a short outage
+    interval: 1m
+    input_series:
+      - series: 'huffleraft_doctor_findings{instance="b", topic="quorum", level="warning"}'
+        values: 1x60
+      - series: 'huffleraft_doctor_findings{instance="b", topic="upgrade", level="warning"}'
+        values: 1x60
+      - series: 'huffleraft_doctor_findings{instance="b", topic="program", level="note"}'
+        values: 1x60
+      - series: 'huffleraft_doctor_findings{instance="b", topic="history", level="warning"}'
+        values: 1x60
+      - series: 'huffleraft_doctor_findings{instance="b", topic="backup", level="note"}'
+        values: 1x60
+      - series: 'huffleraft_doctor_findings{instance="b", topic="network", level="warning"}'
+        values: 1x15 stale
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[1h])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: a machine with two nodes has doctor's job, and another machine loses it
+    interval: 1m
+    input_series:
+      - series: 'up{job="huffleraft", instance="10.0.0.1:8742"}'
+        values: 1x210
+      - series: 'up{job="huffleraft", instance="10.0.0.1:8752"}'
+        values: 1x210
+      - series: 'up{job="huffleraft", instance="10.0.0.2:8742"}'
+        values: 1x210
+      - series: 'huffleraft_doctor_findings{instance="a:9100", topic="health", level="ok"}'
+        values: _x70 1x140
+      - series: 'huffleraft_doctor_findings{instance="b:9100", topic="health", level="ok"}'
+        values: _x70 1x70 stale
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[200m])
+        eval_time: 200m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 201m
+        exp_samples:
+          - {labels: '{alertname="HuffleraftDoctorMissing"}', value: 1}
+
+  - name: a daemon is not reloaded within a day
+    interval: 1m
+    input_series:
+      - series: 'huffleraft_doctor_findings{instance="a", topic="program", level="note"}'
+        values: 1x1440
+      - series: 'huffleraft_doctor_findings{instance="b", topic="program", level="note"}'
+        values: 1x1439 stale
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1439m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 1d
+        exp_samples:
+          - {labels: '{alertname="HuffleraftOldProgram", instance="a"}', value: 1}
+
+  - name: the file of a mirror or of doctor is half an hour old, and a user's own file does not count
+    interval: 1m
+    input_series:
+      - series: 'node_textfile_mtime_seconds{instance="a", file="/d/huffleraft-mirror-web.prom"}'
+        values: 0x31
+      - series: 'node_textfile_mtime_seconds{instance="a", file="huffleraft-doctor.prom"}'
+        values: 0x31
+      - series: 'node_textfile_mtime_seconds{instance="b", file="/d/huffleraft-doctor.prom"}'
+        values: 0x30 1860
+      - series: 'node_textfile_mtime_seconds{instance="b", file="/d/huffleraft-backup.prom"}'
+        values: 0x31
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 31m
+        exp_samples:
+          - {labels: '{alertname="HuffleraftFileOutdated", instance="a"}', value: 2}

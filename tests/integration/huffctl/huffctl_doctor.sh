@@ -1,6 +1,7 @@
 #!/bin/sh
 #
-# Tests huffctl where no mount answers: on a stopped node and on a witness.
+# Tests huffctl where no mount answers: on a stopped node and on a witness. Also tests
+# doctor --metrics there.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/setup_lib.sh"
@@ -29,10 +30,17 @@ finds() {
 	exits_with 1 "$1" ctl_with_conf doctor
 }
 
+# counts TOPIC LEVEL N: expects that sample, and the exit status 0.
+counts() {
+	exits_with 0 "huffleraft_doctor_findings{topic=\"$1\",level=\"$2\"} $3" ctl_with_conf doctor --metrics
+}
+
 check "huffctl alone lists commands" exits_with 2 "  doctor " ctl_with_conf
 check "a typo" exits_with 2 'mean "status"' ctl_with_conf stauts
 check "one in a group" exits_with 2 'mean "config set"' ctl_with_conf config st a b
 check "a new machine" finds "huffctl init"
+check "the metrics of a new machine have an error" counts node error 1
+check "doctor refuses two formats" exits_with 2 "either --json or --metrics" ctl_with_conf doctor --json --metrics
 check "a restore there" exits_with 2 "init --restore" ctl_with_conf snapshot restore x
 
 must "a node starts" init_node 1 --data-dir "$DISK/data"
@@ -69,6 +77,7 @@ configure 2
 check "status on the witness" exits_with 0 "$(address_of 1)" ctl_with_conf status
 check "config there" exits_with 0 quota-bytes ctl_with_conf config
 check "doctor there" poll finds "is unreachable"
+check "the metrics of a witness have its lost quorum" poll counts quorum error 1
 check "other commands say why not" exits_with 1 "is a witness" ctl_with_conf locks
 configure 2 /^metrics-listen/d
 check "a witness without HTTP" finds "metrics-listen"
@@ -96,6 +105,9 @@ check "a quarantine" finds "quarantined: rolled-back"
 : >"$DISK/data/ballast"
 mount -o "remount,size=$(($(du -sk "$DISK" | cut -f 1) + 1024))k" "$DISK"
 check "a full disk" finds "is full"
+check "the metrics of a stopped node name its full disk" counts disk error 1
+check "metrics that cannot be written are a failure" exits_with 1 "No space" \
+	in_shell sh '"$1" doctor --metrics --config "$2" >/dev/full' "$HUFFCTL" "$CONF"
 check "the witness stops" stop_daemon "$WORK/n2/node.data"
 
 finish

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Follows docs/recipes/cron.md with a real cron, and the alert on deployments of
+# Follows docs/recipes/cron.md with a real cron, and the mail about problems of
 # docs/operate/operations.md.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"
@@ -14,13 +14,9 @@ collect_mail() {
 		on "$1" sh -c 'chmod +x /usr/sbin/sendmail && : >/root/mail'
 }
 
-# Makes the alert run each minute.
+# Makes the hourly line run each minute.
 install_alert() {
-	follow_docs 3 "Alert on deployments" && on 3 sed -i 's,^\*/15,*,' /etc/cron.d/huffleraft-deploy
-}
-
-deploy_expected() {
-	run "$1" 'for name in nginx letsencrypt; do huffctl deploy add --yes /mnt/kv/app /etc/$name; done'
+	follow_docs 3 "Get mail about problems" && on 3 sed -i 's,^17,*,' /etc/cron.d/huffleraft-doctor
 }
 
 has_run_twice() {
@@ -36,8 +32,6 @@ must "each machine collects cron's mail" on_all collect_mail
 
 must "a machine has a deployment" run 2 'mkdir /mnt/kv/app; echo good >/mnt/kv/app/config
 	huffctl deploy add --yes /mnt/kv/app /etc/app --check "! grep typo config"; huffctl deploy status'
-must "two machines have the deployments that the alert expects" eval 'deploy_expected 2 && deploy_expected 3'
-check "another machine installs the alert on deployments" install_alert
 check "each machine installs the job" on_all follow_docs "Install the job"
 check "cron runs the job in two minutes" poll has_run_twice
 check "the log has a line for each run" follow_transcript "Install the job" 2
@@ -47,11 +41,9 @@ check "no minute has two runs" is "" on 1 awk 'seen[$1]++' /mnt/kv/report.log
 check "the only mail is the notice of the first run" \
 	is "huffctl: /mnt/kv/locks/report records no clean exit; starting in 8 s" cat "$WORK"/root[123]/root/mail
 
-must "the machine with the alert loses a deployment" on 3 huffctl deploy remove /etc/letsencrypt
-check "a lost deployment is mailed, although another machine has it" \
-	poll grep "/etc/letsencrypt is not listed" "$WORK/root3/root/mail"
+check "another machine installs the mail about problems" install_alert
 must "the deployment gets a typo" run 1 'echo typo >/mnt/kv/app/config'
-check "a rejected edit is mailed" poll grep "machine2 .*rejected.*typo" "$WORK/root3/root/mail"
+check "a rejected edit is mailed" poll grep "^warning .*/etc/app on machine2: rejected.*typo" "$WORK/root3/root/mail"
 
 must "reads are allowed without a quorum" on 1 huffctl config set without-quorum read-only
 must "two nodes stop" lose_quorum

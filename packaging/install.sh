@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Installs, upgrades or removes huffleraft. It never touches the configuration,
-# the tokens or the data, and it neither starts nor restarts a daemon.
+# the tokens or the data, and it neither starts nor restarts a daemon. An upgrade
+# restarts the running deployments and mirrors.
 
 set -eu
 umask 022
@@ -16,6 +17,9 @@ LIST=$PREFIX/share/doc/huffleraft/installed-files
 # A file is first copied under this suffix, and then renamed. A running daemon
 # keeps its old program that way, and a full disk leaves the old version whole.
 NEW=.huffleraft-new
+# Exists from a change of huffctl until the deployments and mirrors are restarted.
+# A second run thus restarts them only if the first has not.
+RESTART_DUE=/run/huffleraft-restart-due
 
 usage() {
 	echo "Usage: install.sh               install or upgrade, under $PREFIX"
@@ -110,6 +114,19 @@ copy_files() {
 	echo "$files" >"$LIST$NEW"
 }
 
+restart_deployments_and_mirrors() {
+	# The restart would kill this script, and the rest of the unit's command.
+	if grep -qsE '/huffleraft-(deploy|mirror)@' /proc/self/cgroup; then
+		echo "A deployment or mirror runs this upgrade, so restart them yourself:" \
+			"systemctl try-restart 'huffleraft-deploy@*' 'huffleraft-mirror@*'" >&2
+		return
+	fi
+	# Remove it first: a mirror's command may have another unit run this script.
+	rm -f "$RESTART_DUE"
+	systemctl try-restart 'huffleraft-deploy@*.service' 'huffleraft-mirror@*.service' ||
+		echo "A deployment or mirror did not restart; see 'systemctl --failed'." >&2
+}
+
 install_files() {
 	root=$(dirname "$0")/root
 	[ -d "$root" ] || fail "run this script from the unpacked archive"
@@ -123,10 +140,14 @@ install_files() {
 	trap 'exit 1' HUP INT TERM
 	discard_copies
 	copy_files
-	version=$("$PREFIX/bin/huffleraft$NEW" --version 2>/dev/null) ||
+	version=$("$PREFIX/bin/huffctl$NEW" --version 2>/dev/null | grep -q . &&
+		"$PREFIX/bin/huffleraft$NEW" --version 2>/dev/null) ||
 		fail "the programs do not run here; is this the archive for $(uname -m)?"
 	# After a power failure, a renamed file must not be empty.
 	sync "$PREFIX/bin/huffleraft$NEW" "$PREFIX/bin/huffctl$NEW"
+	if has_systemd && ! cmp -s "$PREFIX/bin/huffctl$NEW" "$PREFIX/bin/huffctl" 2>/dev/null; then
+		: >"$RESTART_DUE"
+	fi
 
 	for file in $files; do
 		mv -f "$file$NEW" "$file"
@@ -137,6 +158,7 @@ install_files() {
 	mv -f "$LIST$NEW" "$LIST"
 	mkdir -p /etc/huffleraft
 	! has_systemd || systemctl daemon-reload
+	[ ! -e "$RESTART_DUE" ] || restart_deployments_and_mirrors
 
 	echo "Installed $version in $PREFIX."
 	if [ -n "$old_files" ]; then

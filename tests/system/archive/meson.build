@@ -7,6 +7,7 @@ archive_tests = {
   'bare': ['bare.sh', [on_debian, 'trixie']],
   'container': ['container.sh', isolated],
   'debian13_data': ['debian13_data.sh', [on_debian, 'trixie']],
+  'restarts': ['restarts.sh', [on_debian, 'trixie']],
   'sources': ['sources.sh', isolated],
   # Built on Debian 12, release 0.15.0 has the RocksDB and the libfuse of its archive.
   'reload': ['../../integration/admin/reload_rolling.sh', isolated, ['2', '0.15.0']],

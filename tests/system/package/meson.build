@@ -1,7 +1,7 @@
 # Tests of the Debian packages. The first test of a release builds them; see
 # prepare.sh. They do not use this build's programs.
 foreach release : ['bookworm', 'trixie']
-  foreach name : ['contents', 'units', 'boot', 'path_unit', 'lock_unit', 'backup', 'join', 'mirror', 'drill']
+  foreach name : ['contents', 'units', 'boot', 'path_unit', 'lock_unit', 'backup', 'join', 'mirror', 'drill', 'upgrade', 'alerts']
     test(
       release + '_' + name,
       files('run.sh'),

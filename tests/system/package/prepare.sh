@@ -42,8 +42,9 @@ make_installed() {
 		apt-get -qq install /packages/huffleraft_*.deb
 		huffleraft --version
 		apt-get -qq install /packages/lib*.deb gcc libc6-dev pkgconf \
-			python3-minimal openssh-server procps rsync
-		systemctl disable ssh'
+			python3-minimal openssh-server procps rsync \
+			cron curl prometheus prometheus-node-exporter
+		systemctl disable cron prometheus prometheus-node-exporter ssh'
 }
 
 step base "$release"

@@ -137,7 +137,8 @@ check_upgrades() {
 		--reload 'test ! -e upgrade || { { $2; } >/upgrade.log 2>&1 && echo done >>/upgrade.log; }'"
 	check "a deployment that runs an upgrade is not restarted" not restarts 1 "$DEPLOYMENT" \
 		eval 'run 1 "touch /mnt/kv/app/upgrade" && poll on 1 grep -sx done /upgrade.log'
-	check "that upgrade says what is left to do" run 1 "$(on 1 sed -n 's/.*restart them yourself: //p' /upgrade.log)"
+	check "that upgrade says what is left to do" on 1 grep "restart them yourself" /upgrade.log
+	must "that advice is followed" run 1 "$(on 1 sed -n 's/.*restart them yourself: //p' /upgrade.log)"
 	check "that advice gives the deployment the new program" poll runs_installed_program 1
 	echo "test ! -e /srv/web/current/upgrade || { { $2; } >/upgrade.log 2>&1 && echo done >>/upgrade.log; }" |
 		write_file 3 /root/command

@@ -140,3 +140,12 @@ groups:
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} is no longer renewed."
           remedy: If the file is a mirror's, read that mirror's journal. Otherwise check cron, and run the job by hand.
+
+      # Nothing else notices a mirror whose machine is down.
+      - alert: HuffleraftFilesUnreachable
+        expr: up{job="huffleraft-machines"} == 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "node_exporter on {{ $labels.instance }} does not answer."
+          remedy: Check that machine and its node_exporter.

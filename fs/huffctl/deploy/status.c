@@ -313,10 +313,11 @@ bool deploy_diagnose(const char *mount, const struct report *node,
 	    !may_have_deployments(mount)) {
 		return false;
 	}
-	*out = (struct machine_finding){
-		.level = FINDING_WARNING,
-		.topic = "deploy",
-		.remedy = "Run \"huffctl deploy status\" as root."};
+	*out = (struct machine_finding){.level = FINDING_WARNING,
+					.topic = "deploy"};
+	(void)snprintf(out->remedy, sizeof(out->remedy),
+		       "Run \"huffctl deploy status --mount %s\" as root.",
+		       output_word(mount));
 	s = gather(mount, WAIT_MS, true, &err);
 	if (s == NULL) {
 		if (err.exit_status == ERR_EXIT_DENIED) {

@@ -323,3 +323,19 @@ tests:
         eval_time: 31m
         exp_samples:
           - {labels: '{alertname="HuffleraftFileOutdated", instance="a"}', value: 2}
+
+  - name: a mirror's machine is down, and another one reboots
+    interval: 1m
+    input_series:
+      - series: 'up{job="huffleraft-machines", instance="a"}'
+        values: 0x20
+      - series: 'up{job="huffleraft-machines", instance="b"}'
+        values: 0x19 1
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 19m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="HuffleraftFilesUnreachable", instance="a"}', value: 1}

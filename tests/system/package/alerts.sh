@@ -143,9 +143,10 @@ must "a deployment stops" on 1 systemctl stop "$DEPLOYMENT"
 must "a member's node_exporter stops" on 2 systemctl stop prometheus-node-exporter
 check "a stopped deployment fires" eval 'run_job 1; fires "DoctorWarns 10.0.0.1 deploy"'
 check "a member without findings fires" fires DoctorMissing
+check "a machine whose files cannot be scraped fires" fires "FilesUnreachable 10.0.0.2"
 must "the deployment starts" on 1 systemctl start "$DEPLOYMENT"
 must "node_exporter starts" on 2 systemctl start prometheus-node-exporter
-check "both alerts clear after their cures" clears
+check "the three alerts clear after their cures" clears
 check "no harmless state has fired an alert since" is "" query \
 	"count_over_time(${FIRING}[1h]) unless count_over_time(ALERTS{alertname=~\".*(Doctor|File).*\", topic=~\"|deploy|backup\",
 		file!~\".*backup.*\"}[1h])"

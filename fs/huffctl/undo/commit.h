@@ -13,6 +13,16 @@
  * So the commit is complete if its last write has reached the highest page of
  * rule 3 that is in use. A write may leave a page as it was, so it also
  * suffices that the nth write from the end has reached the nth highest page.
+ *
+ * A finished commit can fail this test: in an encrypted database, after a
+ * transaction that exceeded SQLite's cache or rewrote many pages as they were
+ * (as VACUUM can), after a change of the page size, or if the earlier versions
+ * are not kept. The undo then leaves both files alone.
+ *
+ * The test can misjudge a commit across attached files, a half-written pair
+ * that was copied in, and a database whose versions just before the range were
+ * pruned. With locking_mode=exclusive, it can also misjudge the first commit,
+ * and two removals that fall into different commits.
  */
 #pragma once
 

@@ -39,6 +39,12 @@ check "a repeated upgrade restarts the deployments" restarts 2 "$DEPLOYMENT" on 
 must "the machine has the older archive again" on 2 /old/install.sh
 check "a failed restart does not fail the upgrade" exits_with 0 "did not restart" \
 	upgrade_with_systemctl '[ "$1" != try-restart ] || exit 1'
+
+must "the machine has the older archive again" on 2 /old/install.sh
+check "an upgrade from a unit with a read-only /run restarts the deployments" restarts 2 "$DEPLOYMENT" \
+	on 2 systemd-run --wait --property ReadOnlyPaths=/run /archive/install.sh
+must "cmp is removed" run 2 'rm "$(command -v cmp)"'
+check "a second installation restarts nothing without cmp" not restarts 2 "$DEPLOYMENT" on 2 /archive/install.sh
 check "the machines shut down" on_each "1 2 3" shut_down
 
 finish

@@ -3,20 +3,9 @@
 
 ARCHIVE=/mnt/kv/letsencrypt/archive/www.example.com
 
-# pebble validates the name at machine 2, which is not the one that requests it.
 start_pebble() {
-	echo "10.0.0.2 www.example.com" >>"$WORK/root3/etc/hosts" &&
-		on 3 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=pebble \
-			-keyout /root/key.pem -out /root/cert.pem &&
-		write_file 3 /root/pebble.json <<-END &&
-			{"pebble": {"listenAddress": "10.0.0.3:14000", "httpPort": 80, "tlsPort": 443,
-			"certificate": "/root/cert.pem", "privateKey": "/root/key.pem"}}
-		END
-		on 3 systemd-run -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 \
-			-E PEBBLE_AUTHZREUSE=0 pebble -config /root/pebble.json &&
-		poll on 1 curl -sk https://10.0.0.3:14000/dir &&
-		printf '%s\n' "server = https://10.0.0.3:14000/dir" "no-verify-ssl = true" \
-			>>"$WORK/root1/etc/letsencrypt/cli.ini"
+	start_authority && printf '%s\n' "server = https://10.0.0.3:14000/dir" "no-verify-ssl = true" \
+		>>"$WORK/root1/etc/letsencrypt/cli.ini"
 }
 
 share_nginx() {

@@ -130,6 +130,56 @@ regain_quorum() {
 	on 2 systemctl start huffleraft && on 3 systemctl start huffleraft && poll has_three_voters
 }
 
+# Cuts the power of all machines, and boots only the first.
+boot_alone() {
+	on_all end_machine KILL && boot_machine 1
+}
+
+boot_others() {
+	boot_machine 2 && boot_machine 3 && poll has_three_voters
+}
+
+# need_program NAME: skips the test without a program that prepare.sh takes from conda-forge.
+need_program() {
+	[ -e "$DEBIAN/recipes/usr/local/bin/$1" ] || skip_all "Debian lacks $1; install micromamba to get it from conda-forge"
+}
+
+# paste_block I HEADING [N]: like follow_docs, but goes on after a line has failed, as a terminal does.
+paste_block() {
+	block=$(documented "$2" "${3:-1}") && on "$1" sh -c "$block"
+}
+
+# main_pid UNIT: on machine 1.
+main_pid() {
+	on 1 systemctl show --value --property MainPID "$1"
+}
+
+# is_unprivileged UNIT: on machine 1.
+is_unprivileged() {
+	not is root on 1 ps -o user= -p "$(main_pid "$1")"
+}
+
+# has_failed_to_start UNIT: succeeds once machine 1 has tried that unit in vain since its boot.
+has_failed_to_start() {
+	run 1 "journalctl --boot --unit $1 | grep 'Failed to start'"
+}
+
+# start_authority [NAME...]: starts pebble on machine 3. It validates www.example.com and these names
+# at machine 2, which need not be the one that requests them.
+start_authority() {
+	echo "10.0.0.2 www.example.com $*" >>"$WORK/root3/etc/hosts" &&
+		on 3 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=pebble -addext subjectAltName=IP:10.0.0.3 \
+			-keyout /root/key.pem -out /root/cert.pem &&
+		write_file 3 /root/pebble.json <<-END &&
+			{"pebble": {"listenAddress": "10.0.0.3:14000", "httpPort": 80, "tlsPort": 443,
+			"managementListenAddress": "10.0.0.3:15000",
+			"certificate": "/root/cert.pem", "privateKey": "/root/key.pem"}}
+		END
+		on 3 systemd-run --unit pebble -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 \
+			-E PEBBLE_AUTHZREUSE=0 pebble -config /root/pebble.json &&
+		poll on 1 curl -sk https://10.0.0.3:14000/dir
+}
+
 # add_service I SERVICE [N]: runs the deploy add with which that block of docs/recipes/services.md ends.
 add_service() {
 	block=$(documented "$2" "${3:-1}") && run "$1" "$block --yes"

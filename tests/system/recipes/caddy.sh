@@ -13,7 +13,7 @@ trust_authority() {
 }
 
 install_caddy() {
-	run "$1" 'dpkg -i /packages/caddy_*.deb' &&
+	run "$1" 'systemctl mask caddy; dpkg -i /packages/caddy_*.deb' &&
 		documented "Configure Caddy" | sed '1a acme_ca https://10.0.0.3:14000/dir' |
 		write_file "$1" /etc/caddy/Caddyfile
 }
@@ -60,6 +60,7 @@ must "each machine trusts the authority" on_all trust_authority
 
 check "each machine gives Caddy a directory" on_all follow_docs "Give Caddy a directory"
 must "each machine installs Caddy" on_all install_caddy
+check "Caddy has not started with its default configuration" exits_with 7 connect on 1 curl -sS localhost:2019/config/
 must "the authority pauses, so that all machines want the certificate at once" signal_authority STOP
 check "each machine starts Caddy" together follow_docs "Configure Caddy" 2
 must "the authority continues" signal_authority CONT

@@ -14,27 +14,24 @@ targets() {
 	grep -oP '"instance":"machine\K[0-9]' "$WORK/targets" | sort | xargs
 }
 
-# scrapes NUMBERS: waits for less than the five minutes after which Prometheus reads the files without an event.
+# scrapes NUMBERS: waits for less than Prometheus's default refresh_interval of five minutes.
 scrapes() {
 	poll is "$1" targets
 }
 
 add_job() {
-	documented "An entry for Prometheus" 2 >>"$CONFIG"
-}
-
-refresh_often() {
-	echo '        refresh_interval: 2s' >>"$CONFIG" && on 1 systemctl reload prometheus
+	documented "An entry for Prometheus" 2 >>"$CONFIG" && on 1 systemctl enable --now prometheus
 }
 
 must "three machines form a cluster" form_cluster
 check "a machine registers its service" add_instance 2 "An entry for Prometheus"
 must "Prometheus has the job" add_job
-check "Prometheus gets the drop-in" follow_for prometheus "Start the program with the node"
 check "Prometheus scrapes the service" scrapes 2
 check "Prometheus does not run as root" is_unprivileged prometheus
 
-must "the node of Prometheus stops and starts" run 1 'systemctl stop huffleraft; systemctl start huffleraft'
+must "the node of Prometheus stops" on 1 systemctl stop huffleraft
+check "Prometheus runs on without its node" scrapes ""
+must "that node starts" on 1 systemctl start huffleraft
 check "Prometheus has its targets after its node's restart" scrapes 2
 must "another machine registers its service" add_instance 3 "An entry for Prometheus"
 check "Prometheus finds a new instance after its node's restart" scrapes "2 3"
@@ -43,20 +40,19 @@ check "the target of a dead machine disappears" scrapes 2
 must "the dead machine boots" boot_machine 3
 check "the target returns with its machine" scrapes "2 3"
 
-must "Prometheus reads the files every two seconds" refresh_often
 must "two nodes stop" lose_quorum
 check "Prometheus drops its targets without a quorum" scrapes ""
 must "one machine boots early after a power cut" boot_alone
-check "Prometheus does not start without a quorum" poll has_failed_to_start prometheus
+check "Prometheus starts without a quorum" scrapes ""
 must "the other machines boot" boot_others
 check "Prometheus has its targets once the quorum is back" scrapes "2 3"
-check "reads without a quorum are allowed" follow_docs 1 "Start the program with the node" 2
+check "reads without a quorum are allowed" follow_docs 1 "Without a quorum"
 must "one machine boots alone" boot_alone
 check "with read-only, Prometheus has its targets without a quorum" scrapes "2 3"
 must "the other machines boot" boot_others
 must "both entries exist" poll on 1 ls /mnt/kv/registry/web-machine2.json /mnt/kv/registry/web-machine3.json
 
-check "Prometheus stops following the services" follow_for prometheus "Stop following the services"
+check "Prometheus stops following the services" stop_following prometheus
 must "the machine leaves the cluster" leave_cluster web-target
 check "Prometheus keeps its targets without huffleraft" scrapes "2 3"
 

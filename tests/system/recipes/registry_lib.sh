@@ -11,9 +11,9 @@ add_instance() {
 		follow_docs "$1" "Register a service" && follow_docs "$1" "$2"
 }
 
-# follow_for UNIT HEADING: runs that block on machine 1. For Prometheus, its first line gives way to its comment.
-follow_for() {
-	block=$(documented "$2") || return 1
+# stop_following UNIT: on machine 1. For Prometheus, the block's first line gives way to its comment.
+stop_following() {
+	block=$(documented "Stop following the services") || return 1
 	[ "$1" = traefik ] || block=$(printf '%s\n' "$block" | sed '1s/.*# Or: //')
 	run 1 "$block"
 }

@@ -42,7 +42,7 @@ must "the other machines boot" boot_others
 must "the entry exists" poll on 1 test -e /mnt/kv/registry/web-machine2.yml
 check "without the drop-in, a Traefik that started before the quorum has no route" is "$NO_ROUTE" request
 
-check "Traefik gets the drop-in" follow_for traefik "Start the program with the node"
+check "Traefik gets the drop-in" follow_docs 1 "Start Traefik with the node"
 check "Traefik routes to the service" answers machine2
 check "Traefik does not run as root" is_unprivileged traefik
 must "the service stops" on 2 systemctl stop web
@@ -57,6 +57,10 @@ must "both entries exist" poll on 1 test -e /mnt/kv/registry/web-machine2.yml
 SERVING=$(request | tr -cd 23)
 must "the machine that gets the requests dies" end_machine "$SERVING" KILL
 check "the other instance takes over" answers "machine$((5 - SERVING))"
+must "the other service stops" on $((5 - SERVING)) systemctl stop web
+check "the route of a dead machine disappears" answers "$NO_ROUTE"
+must "that service starts" on $((5 - SERVING)) systemctl start web
+must "its route returns" poll has_route
 must "the dead machine boots" boot_machine "$SERVING"
 
 must "two nodes stop" lose_quorum
@@ -66,16 +70,16 @@ must "one machine boots early after a power cut" boot_alone
 check "Traefik does not start without a quorum" poll has_failed_to_start traefik
 must "the other machines boot" boot_others
 check "Traefik has its routes once the quorum is back" poll has_route
-check "reads without a quorum are allowed" follow_docs 1 "Start the program with the node" 2
+check "reads without a quorum are allowed" follow_docs 1 "Without a quorum"
 must "one machine boots alone" boot_alone
 check "with read-only, Traefik has its routes without a quorum" \
 	poll is 502 on 1 curl -s -o /dev/null -w '%{http_code}' -H "Host: www.example.com" localhost
 must "the other machines boot" boot_others
 must "the service is reachable" poll has_route
 
-check "Traefik stops following the services" follow_for traefik "Stop following the services"
+check "Traefik stops following the services" stop_following traefik
 must "the copy and the mount differ" run 1 'echo local >/srv/traefik-entries/note; echo shared >/mnt/kv/registry/note'
-must "a second paste is refused" not follow_for traefik "Stop following the services"
+must "a second paste is refused" not stop_following traefik
 check "a second paste keeps the local files" is local on 1 cat /srv/traefik-entries/note
 must "the machine leaves the cluster" leave_cluster web-route
 check "Traefik keeps its routes without huffleraft" poll has_route

@@ -123,6 +123,8 @@ check "the members are unchanged" eval 'lose 4 && sees 1 2 3'
 check "node 3 is lost too" lose 3
 check "node 1 loses its quorum" poll limit grep '^quorum: no' "$M1/.status"
 check "a node without a quorum cannot leave" stays 1 1 "no quorum"
+# A request that a leader has begun ends with an unknown outcome, and not for lack of a quorum.
+must "node 1 does not lead" poll lacks '^state: leader' limit cat "$M1/.status"
 check "--replace names recover" leaves_nothing 2 1 "huffctl recover" join_node 2 --replace
 check "node 1 recovers" eval 'stop_daemon "$WORK/n1/node.data" &&
 	limit "$HUFFCTL" recover --yes --data-dir "$WORK/n1/node.data" && start 1'

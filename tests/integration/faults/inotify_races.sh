@@ -164,7 +164,7 @@ if [ "$(id -u)" = 0 ]; then
 	check "other users' files are reported when they are deleted" delete_foreign_files
 	end_watcher
 	check "it is killed" kill_node_of 2
-else
+elif [ "$MODE" != user ]; then
 	skip "a node in a pid namespace raises events" "this needs root"
 fi
 

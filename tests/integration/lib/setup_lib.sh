@@ -79,9 +79,19 @@ leave() {
 	limit "$HUFFCTL" leave --yes --config "$WORK/n$leaving/node.conf" "$@"
 }
 
+# Runs leave, and sets $left to its status. Fails if the leader is still ending an addition, as it
+# can be for a moment after join has returned.
+finds_leader_idle() {
+	left=0
+	leave "$@" >"$WORK/left" 2>&1 || left=$?
+	cat "$WORK/left"
+	not grep -q "another membership change is in progress" "$WORK/left"
+}
+
 # leaves I [OPTION...]: node I must have neither files nor a daemon afterwards.
 leaves() {
-	leave "$@" && is "" ls -A "$WORK/n$1" && poll not pgrep -f -- "--config $WORK/n$1/"
+	poll finds_leader_idle "$@" && [ "$left" = 0 ] &&
+		is "" ls -A "$WORK/n$1" && poll not pgrep -f -- "--config $WORK/n$1/"
 }
 
 # stays I STATUS TEXT [OPTION...]: expects a refusal that deletes nothing.

@@ -46,7 +46,7 @@ check "other data leaves less than a third of the disk free" leave_free 900
 check "the held tree is copied back" limit cp -r "$M/.rev/$before/big" "$M/big"
 check "the copy is whole" is "$sums" in_shell sh 'cksum "$1"/big/*' "$M"
 check "other history makes way for the held tree" \
-	poll fails_with "No data|No such file" limit cksum "$M/.rev/$early/other/1"
+	poll fails_with "too large|No data" limit cksum "$M/.rev/$early/other/1"
 check "the disk gets fuller" leave_free 300
 check "the held tree is still whole" limit diff -r "$M/.rev/$before/big" "$M/big"
 check ".rev lists no held tree" lacks "19[67]" limit ls "$M/.rev"

@@ -96,18 +96,19 @@ static int list_members(void)
 	return rv;
 }
 
-static void back_up(void)
+static void back_up(int fd)
 {
-	const int fd = memfd_create("backup", MFD_CLOEXEC);
 	const int rv = huffle_backup(node, fd);
 
 	CHECK(rv == 0 || rv == -EINTR || rv == -EROFS);
-	(void)close(fd);
+	CHECK(ftruncate(fd, 0) == 0);
 }
 
 /* Goes on calling while the process exits. */
 static void *call_for_ever(void *unused)
 {
+	/* A later one could reuse a number that libuv closes: see tsan.supp. */
+	const int fd = memfd_create("backup", MFD_CLOEXEC);
 	char reason[HUFFLE_ERROR_MAX];
 	struct huffle_status status;
 	struct huffle_event event;
@@ -122,7 +123,7 @@ static void *call_for_ever(void *unused)
 		(void)huffle_watch_next(watcher, 0, &event);
 		(void)huffle_wait(node, 0);
 		(void)list_members();
-		back_up();
+		back_up(fd);
 		huffle_explain(node, reason);
 		huffle_status(node, &status);
 		(void)sem_post(&progress);

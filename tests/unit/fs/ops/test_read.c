@@ -247,17 +247,6 @@ static double cached_attributes(struct fuse_fake *f, uint64_t ino)
 	return f->req.attr_timeout;
 }
 
-/* Waits until the tick has noticed the leader, which enables caching. */
-static void wait_contact(struct fuse_fake *f)
-{
-	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
-
-	while (cached_attributes(f, ROOT) <= 0) {
-		assert_true(clock_ms() < deadline_ms);
-		(void)poll(NULL, 0, 5);
-	}
-}
-
 TEST(nothing_is_cached_by_default, FUSE_FAKE)
 {
 	uint64_t ino = fuse_fake_file(f, "k", "value");
@@ -270,7 +259,6 @@ TEST(stored_names_and_attributes_are_cached, FUSE_FAKE_CACHING)
 {
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 
-	wait_contact(f);
 	assert_true(cached_name(f, ROOT, "k") == (double)FAKE_CACHE_S);
 	assert_true(cached_attributes(f, ino) == (double)FAKE_CACHE_S);
 	assert_true(cached_name(f, ROOT, ".status") <= 0);
@@ -297,7 +285,6 @@ TEST(deferred_changes_are_not_cached, FUSE_FAKE_CACHING)
 	uint64_t new_ino;
 	bool cached;
 
-	wait_contact(f);
 	assert_int_equal(FAKE(f, fs_op_create, ROOT, "new", 0644, &fi), 0);
 	new_ino = f->req.entry.ino;
 	fi = f->req.fi;
@@ -355,7 +342,6 @@ TEST(changes_invalidate_the_cache, FUSE_FAKE_CACHING)
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	unsigned before;
 
-	wait_contact(f);
 	assert_true(cached_attributes(f, ino) > 0);
 	before = fuse_fake_invalidations();
 	(void)fuse_fake_file(f, "k", "longer value");

@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <string.h>
 #include <time.h>
 
@@ -19,6 +20,7 @@ struct thread_role thread_role_log_writer;
 
 static _Thread_local const struct thread_role *my_role;
 static _Thread_local void (*before_start_cb)(void);
+static atomic_bool allows_sigabrt;
 
 NOT_ANALYSED void thread_become_loop(void)
 {
@@ -67,6 +69,11 @@ void thread_prepare_start(void)
 	}
 }
 
+void thread_allow_sigabrt(void)
+{
+	atomic_store(&allows_sigabrt, true);
+}
+
 int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 		 void *arg)
 {
@@ -77,6 +84,9 @@ int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 	CHECK(strlen(name) < 16);
 	thread_prepare_start();
 	(void)sigfillset(&all);
+	if (atomic_load(&allows_sigabrt)) {
+		(void)sigdelset(&all, SIGABRT);
+	}
 	CHECK(pthread_sigmask(SIG_SETMASK, &all, &before) == 0);
 	rv = pthread_create(out, NULL, fn, arg);
 	CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);

@@ -69,6 +69,12 @@ int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 		 void *arg);
 
 /*
+ * Leaves SIGABRT unblocked in the threads that start from now on. Otherwise,
+ * abort(3) of newer versions of glibc skips that signal's handler there.
+ */
+void thread_allow_sigabrt(void);
+
+/*
  * A new thread inherits how its creator is scheduled. A thread that changes its
  * own scheduling therefore registers a function that undoes the change.
  * thread_start() calls that function through thread_prepare_start(), as must

@@ -28,11 +28,12 @@ static size_t count_lines(const char *path, const char *word)
 	return n;
 }
 
-/* Comes first, because it forks and later tests start threads. */
-TEST(the_message_of_a_failed_check_arrives)
+/* Runs `fn` in a thread of a child process, which must abort. */
+static void assert_last_words_arrive(void *(*fn)(void *))
 {
 	static struct log_sink sink;
 	char text[256] = "";
+	pthread_t thread;
 	int status;
 	int fds[2];
 	pid_t pid;
@@ -44,7 +45,10 @@ TEST(the_message_of_a_failed_check_arrives)
 		(void)prctl(PR_SET_DUMPABLE, 0);
 		(void)dup2(fds[1], STDERR_FILENO);
 		(void)log_sink_open(&sink, "", false, LOGGER_INFO, NULL);
-		check_failed("last words", "file.c", 1);
+		if (thread_start(&thread, "aborting", fn, NULL) == 0) {
+			(void)pthread_join(thread, NULL);
+		}
+		_exit(1);
 	}
 	(void)close(fds[1]);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
@@ -52,6 +56,27 @@ TEST(the_message_of_a_failed_check_arrives)
 	assert_true(read(fds[0], text, sizeof(text) - 1) > 0);
 	assert_non_null(strstr(text, "check failed: last words\n"));
 	(void)close(fds[0]);
+}
+
+static void *fail_check(void *unused)
+{
+	check_failed("last words", "file.c", 1);
+	return unused;
+}
+
+/* Like abort(3) in newer versions of glibc, which leave the signal blocked. */
+static void *raise_sigabrt(void *unused)
+{
+	(void)fputs("check failed: last words\n", stderr);
+	(void)raise(SIGABRT);
+	return unused;
+}
+
+/* Comes first, because it forks and later tests start threads. */
+TEST(the_message_of_a_failed_check_arrives)
+{
+	assert_last_words_arrive(fail_check);
+	assert_last_words_arrive(raise_sigabrt);
 }
 
 TEST(a_file_is_appended_to)

@@ -255,6 +255,7 @@ int log_sink_open(struct log_sink *out, const char *file, bool use_syslog,
 	}
 	atomic_store(&open_sink, out);
 	(void)sigaction(SIGABRT, &on_abort, NULL);
+	/* Not for the log thread, because the handler waits for that one. */
 	thread_allow_sigabrt();
 	/* Start anyway if open(2) blocks on a FIFO or a hung disk. */
 	(void)wait_for(&out->has_opened, OPEN_TIMEOUT_MS);

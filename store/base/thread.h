@@ -62,15 +62,16 @@ void assert_on_apply(void)
 	THREAD_ATTRIBUTE(assert_capability(thread_role_apply));
 
 /*
- * Starts a thread that runs fn(arg), with all signals blocked. `name` is at
- * most 15 bytes and shows in ps and top. The caller joins it. Errors: -EAGAIN.
+ * Starts a thread that runs fn(arg), with all signals blocked unless
+ * thread_allow_sigabrt() was called. `name` is at most 15 bytes and shows in ps
+ * and top. The caller joins it. Errors: -EAGAIN.
  */
 int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 		 void *arg);
 
 /*
  * Leaves SIGABRT unblocked in the threads that start from now on. Otherwise,
- * abort(3) of newer versions of glibc skips that signal's handler there.
+ * abort(3) of glibc 2.41 skips that signal's handler there.
  */
 void thread_allow_sigabrt(void);
 

@@ -19,7 +19,7 @@ dir=${2:?a directory}
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../lib/apt_lib.sh"
 MODULES="virtio_pci 9pnet_virtio 9p fuse loop ext4 crc32c_generic veth bridge nf_tables"
-[ "$release" != bullseye ] || MODULES="$MODULES nft_counter" # Later part of nf_tables.
+[ "$release" != bullseye ] || MODULES="$MODULES nft_counter" # Newer kernels have it in nf_tables.
 
 recipe=$(cat "$0" "$here/init.sh" | sha256sum)
 [ "$release" != updated ] || recipe="$recipe $(date +%F)"

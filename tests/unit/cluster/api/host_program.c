@@ -107,7 +107,7 @@ static void back_up(int fd)
 /* Goes on calling while the process exits. */
 static void *call_for_ever(void *unused)
 {
-	/* A later one could reuse a number that libuv closes: see tsan.supp. */
+	/* Keep one descriptor, because TSan mistakes reuse: see tsan.supp. */
 	const int fd = memfd_create("backup", MFD_CLOEXEC);
 	char reason[HUFFLE_ERROR_MAX];
 	struct huffle_status status;

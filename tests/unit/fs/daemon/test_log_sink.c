@@ -28,12 +28,11 @@ static size_t count_lines(const char *path, const char *word)
 	return n;
 }
 
-/* Runs `fn` in a thread of a child process, which must abort. */
-static void assert_last_words_arrive(void *(*fn)(void *))
+/* Runs `fn` in a child process, which must abort. */
+static void assert_last_words_arrive(void (*fn)(void))
 {
 	static struct log_sink sink;
 	char text[256] = "";
-	pthread_t thread;
 	int status;
 	int fds[2];
 	pid_t pid;
@@ -45,9 +44,7 @@ static void assert_last_words_arrive(void *(*fn)(void *))
 		(void)prctl(PR_SET_DUMPABLE, 0);
 		(void)dup2(fds[1], STDERR_FILENO);
 		(void)log_sink_open(&sink, "", false, LOGGER_INFO, NULL);
-		if (thread_start(&thread, "aborting", fn, NULL) == 0) {
-			(void)pthread_join(thread, NULL);
-		}
+		fn();
 		_exit(1);
 	}
 	(void)close(fds[1]);
@@ -58,13 +55,12 @@ static void assert_last_words_arrive(void *(*fn)(void *))
 	(void)close(fds[0]);
 }
 
-static void *fail_check(void *unused)
+static void fail_check(void)
 {
 	check_failed("last words", "file.c", 1);
-	return unused;
 }
 
-/* Like abort(3) in newer versions of glibc, which leave the signal blocked. */
+/* Like abort(3) of glibc 2.41, which does not unblock the signal first. */
 static void *raise_sigabrt(void *unused)
 {
 	(void)fputs("check failed: last words\n", stderr);
@@ -72,11 +68,20 @@ static void *raise_sigabrt(void *unused)
 	return unused;
 }
 
+static void abort_in_thread(void)
+{
+	pthread_t thread;
+
+	if (thread_start(&thread, "aborting", raise_sigabrt, NULL) == 0) {
+		(void)pthread_join(thread, NULL);
+	}
+}
+
 /* Comes first, because it forks and later tests start threads. */
 TEST(the_message_of_a_failed_check_arrives)
 {
 	assert_last_words_arrive(fail_check);
-	assert_last_words_arrive(raise_sigabrt);
+	assert_last_words_arrive(abort_in_thread);
 }
 
 TEST(a_file_is_appended_to)

@@ -34,7 +34,15 @@ unsigned __wrap_node_members(struct node *node,
 			     struct node_member out[NODE_MEMBERS_MAX]);
 void __wrap_node_status(struct node *node, struct node_status *out);
 void __wrap_node_metrics(struct node *node, struct node_metrics *out);
+uint64_t __wrap_node_check_index(struct node *node);
 int __wrap_locks_json(const struct control *control, uid_t uid, char **text);
+
+/* A check has begun, so .ctl/check lists the members. */
+uint64_t __wrap_node_check_index(struct node *node)
+{
+	(void)node;
+	return 1;
+}
 
 void __wrap_node_metrics(struct node *node, struct node_metrics *out)
 {
@@ -190,6 +198,9 @@ void fuzz_one(const uint8_t *data, size_t size)
 	for (i = 0; i < ARRAY_SIZE(json); i++) {
 		read_one(control,
 			 control_find(control, STORE_ROOT_INO, json[i]), true);
+	}
+	for (i = 0; i < control->files_n; i++) {
+		read_one(control, CONTROL_INO_MIN + i, false);
 	}
 	list(control, control_find(control, STORE_ROOT_INO, ".join"));
 	look_up(control, &in);

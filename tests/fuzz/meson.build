@@ -45,7 +45,13 @@ fuzz_wrapped = {
     'uv_queue_work',
   ],
   'applied': ['log_entry_info'],
-  'control': ['locks_json', 'node_members', 'node_metrics', 'node_status'],
+  'control': [
+    'locks_json',
+    'node_check_index',
+    'node_members',
+    'node_metrics',
+    'node_status',
+  ],
   'connection': [
     'random_bytes',
     'tcp_accept',

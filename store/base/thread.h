@@ -62,9 +62,9 @@ void assert_on_apply(void)
 	THREAD_ATTRIBUTE(assert_capability(thread_role_apply));
 
 /*
- * Starts a thread that runs fn(arg), with all signals blocked unless
- * thread_allow_sigabrt() was called. `name` is at most 15 bytes and shows in ps
- * and top. The caller joins it. Errors: -EAGAIN.
+ * Starts a thread that runs fn(arg), with all signals blocked; for SIGABRT, see
+ * thread_allow_sigabrt(). `name` is at most 15 bytes and shows in ps and top.
+ * The caller joins it. Errors: -EAGAIN.
  */
 int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 		 void *arg);

@@ -314,6 +314,32 @@ TEST(a_failed_thread_start_restores_the_signal_mask)
 	assert_int_equal(sigismember(&blocked, SIGTERM), 0);
 }
 
+static void *get_signal_mask(void *arg)
+{
+	(void)pthread_sigmask(SIG_SETMASK, NULL, arg);
+	return NULL;
+}
+
+static bool new_thread_blocks(int signo)
+{
+	sigset_t mask;
+	pthread_t thread;
+
+	assert_int_equal(thread_start(&thread, "mask", get_signal_mask, &mask),
+			 0);
+	assert_int_equal(pthread_join(thread, NULL), 0);
+	return sigismember(&mask, signo) == 1;
+}
+
+/* A program that embeds the library must get its signals in its own threads. */
+TEST(a_thread_blocks_sigabrt_unless_it_is_allowed)
+{
+	assert_true(new_thread_blocks(SIGABRT));
+	thread_allow_sigabrt();
+	assert_false(new_thread_blocks(SIGABRT));
+	assert_true(new_thread_blocks(SIGTERM));
+}
+
 static void *become_loop(void *arg)
 {
 	(void)arg;

@@ -199,6 +199,7 @@ void fuzz_one(const uint8_t *data, size_t size)
 		read_one(control,
 			 control_find(control, STORE_ROOT_INO, json[i]), true);
 	}
+	/* Read all but the members' files, so a missing fake always fails. */
 	for (i = 0; i < control->files_n; i++) {
 		read_one(control, CONTROL_INO_MIN + i, false);
 	}

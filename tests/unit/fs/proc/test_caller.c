@@ -463,6 +463,73 @@ static void expect_timeout(void *ctx, const void *data)
 	CHECK(sem_post(&timed_out) == 0);
 }
 
+static void progressing_job(void *data, const atomic_bool *expired)
+{
+	const struct timespec pause = {.tv_nsec = 1000000};
+
+	(void)data;
+	for (int i = 0; i < 2 * INSPECT_TIMEOUT_MS; i++) {
+		inspect_note_progress(expired);
+		(void)nanosleep(&pause, NULL);
+	}
+}
+
+static void stalling_job(void *data, const atomic_bool *expired)
+{
+	const struct timespec pause = {.tv_nsec = 1000000};
+
+	(void)data;
+	inspect_note_progress(expired);
+	while (!atomic_load(expired)) {
+		(void)nanosleep(&pause, NULL);
+	}
+}
+
+struct tally {
+	sem_t ended;
+	atomic_int finished;
+};
+
+static void count_finished(void *ctx, const void *data)
+{
+	struct tally *tally = ctx;
+
+	atomic_fetch_add(&tally->finished, data != NULL);
+	CHECK(sem_post(&tally->ended) == 0);
+}
+
+/* Starts `n` jobs together, and returns how many did not time out. */
+static int run_jobs(inspect_job job, int n)
+{
+	struct tally tally = {0};
+
+	assert_int_equal(sem_init(&tally.ended, 0, 0), 0);
+	for (int i = 0; i < n; i++) {
+		inspect_start(job, &i, sizeof(i), count_finished, &tally);
+	}
+	for (int i = 0; i < n; i++) {
+		assert_int_equal(sem_wait(&tally.ended), 0);
+	}
+	assert_int_equal(sem_destroy(&tally.ended), 0);
+	return atomic_load(&tally.finished);
+}
+
+TEST(progress_keeps_running_and_queued_jobs_alive)
+{
+	enum { JOBS = INSPECT_THREADS_MAX + 1, ATTEMPTS = 20 };
+	int attempts = 1;
+
+	/* A busy machine can cause a timeout. */
+	while (run_jobs(progressing_job, JOBS) < JOBS) {
+		assert_true(++attempts <= ATTEMPTS);
+	}
+}
+
+TEST(a_job_that_blocks_after_progress_times_out)
+{
+	assert_int_equal(run_jobs(stalling_job, INSPECT_THREADS_MAX + 1), 0);
+}
+
 TEST(blocked_jobs_time_out_and_the_pool_recovers)
 {
 	enum { JOBS = 2 * INSPECT_THREADS_MAX };

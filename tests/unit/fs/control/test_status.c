@@ -303,6 +303,10 @@ TEST(the_json_has_every_field)
 	assert_int_equal(json_object_update_new(expected, history), 0);
 	assert_int_equal(
 		json_object_set_new(expected, "problems", json_array()), 0);
+	assert_int_equal(setenv("TZ", "UTC", 1), 0);
+	assert_int_equal(
+		json_object_set_new(expected, "time_zone", json_string("UTC")),
+		0);
 	assert_json(load(status_json(&s, &no_problems, 0)), expected);
 }
 

@@ -289,6 +289,32 @@ TEST(a_linked_file_is_reported_under_its_first_name, FIXTURE)
 	expect(r, "create new\nmoved_from new\nmoved_to z\nmodify b\n");
 }
 
+/* Renames a new file over a new link of `ino`, and returns the new file. */
+static uint64_t replace_link(struct store_fixture *f, uint64_t ino,
+			     const char *name)
+{
+	const uint64_t successor = fixture_create(f, ROOT, "new", "");
+
+	assert_int_equal(fixture_link(f, ino, ROOT, name), 0);
+	assert_int_equal(fixture_rename(f, ROOT, "new", ROOT, name, 0), 0);
+	return successor;
+}
+
+TEST(a_replaced_link_has_its_own_revision_from_its_version_on, FIXTURE)
+{
+	struct store_fixture *f = r->f;
+	const uint64_t ino = fixture_create(f, ROOT, "old", "");
+	uint64_t successor;
+
+	fixture_raise_version(f, CLUSTER_VERSION_REPLACED_LINKS - 1);
+	successor = replace_link(f, ino, "a");
+	assert_int_equal(revision_of(f, ino), revision_of(f, successor));
+	fixture_raise_version(f, CLUSTER_VERSION_REPLACED_LINKS);
+	successor = replace_link(f, ino, "b");
+	assert_int_equal(revision_of(f, successor), r->last.revision);
+	assert_int_equal(revision_of(f, ino), r->last.revision - 1);
+}
+
 TEST(a_path_that_is_too_long_is_reported_at_an_ancestor, FIXTURE)
 {
 	struct store_fixture *f = r->f;

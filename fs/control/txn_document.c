@@ -308,10 +308,11 @@ static int parse_put(struct parser *p, json_t *object,
 		     struct transaction_step *step)
 {
 	static const char *const keys[] = {
-		"path", "path_base64", "value",     "value_base64",
-		"mode", "ttl",         "ephemeral", NULL,
+		"path", "path_base64", "value",        "value_base64", "mode",
+		"ttl",  "ephemeral",   "parent_umask", NULL,
 	};
 	const json_t *mode = json_object_get(object, "mode");
+	const json_t *mask = json_object_get(object, "parent_umask");
 	const json_t *ttl = json_object_get(object, "ttl");
 	const json_t *ephemeral = json_object_get(object, "ephemeral");
 	int rv = parse_object(p, object, keys, step);
@@ -324,6 +325,10 @@ static int parse_put(struct parser *p, json_t *object,
 	step->ephemeral = json_is_true(ephemeral);
 	if (mode != NULL && !parse_mode(text_of(mode), &step->mode)) {
 		return invalid(p, MODE_RULE);
+	}
+	if (mask != NULL && !parse_mode(text_of(mask), &step->parent_umask)) {
+		return invalid(p, "\"parent_umask\" must be a string of 3 or 4 "
+				  "octal digits, such as \"077\"");
 	}
 	if (ttl != NULL && parse_ttl(text_of(ttl), &step->ttl_ms) != 0) {
 		return invalid(p, "\"ttl\" must be a string with a duration "

@@ -21,6 +21,8 @@ enum {
 	/* A last step with this operation holds the claim as its path. */
 	OP_CLAIM = 0x7f,
 	OP_GUARDED = 0x80, /* A flag: the step ends with a guard. */
+	PUT_EPHEMERAL = 1 << 0,
+	PUT_HAS_UMASK = 1 << 1,
 };
 
 static const struct {
@@ -215,6 +217,9 @@ static const char *find_flaw(const struct transaction_step *step)
 	if (step->op == TRANSACTION_PUT && step->mode > 07777) {
 		return "the mode exceeds 07777";
 	}
+	if (step->op == TRANSACTION_PUT && step->parent_umask > 0777) {
+		return "the umask exceeds 0777";
+	}
 	if (step->op == TRANSACTION_PUT && step->ttl_ms > EXPIRY_TTL_MAX_MS) {
 		return "the TTL exceeds ten years";
 	}
@@ -308,6 +313,20 @@ static void put_guard(struct bytes_writer *w,
 	}
 }
 
+static void put_options(struct bytes_writer *w,
+			const struct transaction_step *step)
+{
+	const bool has_umask = step->parent_umask != 0;
+
+	bytes_put_u16(w, (uint16_t)step->mode);
+	bytes_put_u8(w, (step->ephemeral ? PUT_EPHEMERAL : 0) |
+				(has_umask ? PUT_HAS_UMASK : 0));
+	bytes_put_u64(w, step->ttl_ms);
+	if (has_umask) {
+		bytes_put_u16(w, (uint16_t)step->parent_umask);
+	}
+}
+
 static void put_step(struct bytes_writer *w,
 		     const struct transaction_step *step)
 {
@@ -319,9 +338,7 @@ static void put_step(struct bytes_writer *w,
 		bytes_put_u64(w, step->revision);
 	}
 	if (transaction_has(step, TRANSACTION_HAS_PUT_OPTIONS)) {
-		bytes_put_u16(w, (uint16_t)step->mode);
-		bytes_put_u8(w, step->ephemeral ? 1 : 0);
-		bytes_put_u64(w, step->ttl_ms);
+		put_options(w, step);
 	}
 	if (transaction_has(step, TRANSACTION_HAS_ATTRIBUTES)) {
 		bytes_put_u16(w, (uint16_t)step->mode);
@@ -428,10 +445,24 @@ static void get_guard(struct bytes_reader *r, struct transaction_step *step)
 	}
 }
 
+static void get_options(struct bytes_reader *r, struct transaction_step *step)
+{
+	uint8_t flags;
+
+	step->mode = bytes_get_u16(r);
+	flags = bytes_get_u8(r);
+	step->ephemeral = (flags & PUT_EPHEMERAL) != 0;
+	step->ttl_ms = bytes_get_u64(r);
+	if ((flags & PUT_HAS_UMASK) != 0) {
+		step->parent_umask = bytes_get_u16(r);
+		r->failed |= step->parent_umask == 0;
+	}
+	r->failed |= flags > (PUT_EPHEMERAL | PUT_HAS_UMASK);
+}
+
 static void get_step(struct bytes_reader *r, struct transaction_step *step)
 {
 	const uint8_t op = bytes_get_u8(r);
-	uint8_t ephemeral = 0;
 
 	*step = (struct transaction_step){.op = op & (OP_GUARDED - 1)};
 	step->path_len = bytes_get_u16(r);
@@ -440,10 +471,7 @@ static void get_step(struct bytes_reader *r, struct transaction_step *step)
 		step->revision = bytes_get_u64(r);
 	}
 	if (transaction_has(step, TRANSACTION_HAS_PUT_OPTIONS)) {
-		step->mode = bytes_get_u16(r);
-		ephemeral = bytes_get_u8(r);
-		step->ephemeral = ephemeral == 1;
-		step->ttl_ms = bytes_get_u64(r);
+		get_options(r, step);
 	}
 	if (transaction_has(step, TRANSACTION_HAS_ATTRIBUTES)) {
 		step->mode = bytes_get_u16(r);
@@ -461,9 +489,6 @@ static void get_step(struct bytes_reader *r, struct transaction_step *step)
 	}
 	if ((op & OP_GUARDED) != 0) {
 		get_guard(r, step);
-	}
-	if (ephemeral > 1) {
-		r->failed = true;
 	}
 }
 
@@ -523,6 +548,9 @@ unsigned transaction_step_version(const struct transaction_step *step)
 {
 	const struct transaction_step from = transaction_from(step);
 
+	if (step->op == TRANSACTION_PUT && step->parent_umask != 0) {
+		return CLUSTER_VERSION_PARENT_UMASK;
+	}
 	if (!transaction_is_edit(step)) {
 		return CLUSTER_VERSION_TRANSACTIONS;
 	}

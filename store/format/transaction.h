@@ -89,8 +89,10 @@ struct transaction_step {
 	/* The permissions of a put's new file. In an edit, with the type. */
 	uint32_t mode;
 	/* For TRANSACTION_PUT. */
-	uint64_t ttl_ms; /* 0 keeps the file's TTL, if it has one. */
-	bool ephemeral;  /* Binds the file to the command's session. */
+	uint64_t ttl_ms;       /* 0 keeps the file's TTL, if it has one. */
+	bool ephemeral;        /* Binds the file to the command's session. */
+	uint32_t parent_umask; /* Needs CLUSTER_VERSION_PARENT_UMASK, unless 0.
+				*/
 	/* For TRANSACTION_MAKE and TRANSACTION_SETATTR. */
 	uint32_t uid;
 	uint32_t gid;
@@ -103,7 +105,7 @@ struct transaction_step {
 /* What a step holds besides its operation and its path. */
 enum transaction_field {
 	TRANSACTION_HAS_REVISION = 1 << 0,
-	TRANSACTION_HAS_PUT_OPTIONS = 1 << 1, /* mode, ephemeral, ttl_ms */
+	TRANSACTION_HAS_PUT_OPTIONS = 1 << 1, /* mode, and those of a put */
 	TRANSACTION_HAS_ATTRIBUTES = 1 << 2,  /* mode, uid, gid, mtime_ns */
 	TRANSACTION_HAS_NAME = 1 << 3,
 	TRANSACTION_HAS_VALUE = 1 << 4,

@@ -283,7 +283,7 @@ static int create_parents(struct plan *plan,
 
 		if (rv == 0 && dentry.ino == 0) {
 			cmd.type = COMMAND_MKDIR;
-			cmd.mode = PARENT_MODE;
+			cmd.mode = PARENT_MODE & ~step->parent_umask;
 			rv = tree_mkdir(plan->delta, &cmd, &result);
 			dentry.ino = result.inode.ino;
 		}

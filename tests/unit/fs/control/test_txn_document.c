@@ -141,6 +141,10 @@ TEST(an_invalid_document_ends_and_names_its_cause)
 		{"{'put':[{'path':'a','value':'','ttl':'1\\u0000'}]}",
 		 "\"ttl\""},
 		{"{'put':[{'path':'a','value':'','ephemeral':1}]}", "true or"},
+		{"{'put':[{'path':'a','value':'','parent_umask':77}]}",
+		 "octal"},
+		{"{'put':[{'path':'a','value':'','parent_umask':'1000'}]}",
+		 "exceeds 0777"},
 	};
 	struct parsed p = {0};
 

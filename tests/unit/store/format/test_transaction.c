@@ -71,6 +71,32 @@ TEST(the_encoding_is_the_documented_one)
 	free(data);
 }
 
+TEST(a_umask_follows_the_ttl_of_a_put)
+{
+	enum { FLAGS_AT = 6, UMASK_AT = 15 };
+	/* Each pair is the byte of the flags, and the umask's high byte. */
+	static const uint8_t malformed[][2] = {{2, 0}, {2, 2}, {6, 1}};
+	struct transaction_step put = step(TRANSACTION_PUT, "a");
+	struct transaction decoded;
+	uint8_t *data;
+	size_t len;
+
+	put.parent_umask = 0400;
+	assert_int_equal(transaction_encode(&put, 1, &data, &len, NULL), 0);
+	assert_int_equal(data[FLAGS_AT], 2);
+	assert_memory_equal(data + UMASK_AT, "\0\1", 2);
+	assert_int_equal(transaction_decode(&decoded, data, len), 0);
+	assert_int_equal(decoded.steps[0].parent_umask, 0400);
+	assert_false(decoded.steps[0].ephemeral);
+	for (size_t i = 0; i < ARRAY_SIZE(malformed); i++) {
+		data[FLAGS_AT] = malformed[i][0];
+		data[UMASK_AT + 1] = malformed[i][1];
+		assert_int_equal(transaction_decode(&decoded, data, len),
+				 -EINVAL);
+	}
+	free(data);
+}
+
 TEST(paths_are_plain_and_not_reserved)
 {
 	static const char *const invalid[] = {

@@ -138,6 +138,23 @@ TEST(puts_create_files_and_shared_parents, FIXTURE)
 	fixture_assert_contents(f, file.ino, "2", 1);
 }
 
+TEST(a_umask_closes_only_new_parents_from_its_version_on, FIXTURE)
+{
+	struct transaction_step put = PUT("old/new/key", "");
+	uint64_t old;
+
+	put.parent_umask = 0027;
+	assert_int_equal(RUN(f, PUT("old/key", "")), 0);
+	fixture_raise_version(f, CLUSTER_VERSION_PARENT_UMASK - 1);
+	assert_int_equal(RUN(f, put), -EINVAL);
+	fixture_raise_version(f, CLUSTER_VERSION_PARENT_UMASK);
+	assert_int_equal(RUN(f, put), 0);
+	old = fixture_lookup(f, ROOT, "old");
+	assert_int_equal(fixture_getattr(f, old).mode, S_IFDIR | 0755);
+	assert_int_equal(fixture_getattr(f, fixture_lookup(f, old, "new")).mode,
+			 S_IFDIR | 0750);
+}
+
 TEST(a_put_keeps_the_inode_owner_and_mode, FIXTURE)
 {
 	const uint64_t ino = fixture_create(f, ROOT, "a", "longer");

@@ -9,7 +9,9 @@ struct commit_request {
 	struct files *files;
 	struct file *file;
 	bool keeps_truncates; /* After the create, truncations stay deferred. */
-	struct inode found;   /* The file after the commit; zeroed by a cut. */
+	bool for_append;      /* A local append waits for the truncation. */
+	/* The file after the commit. Its size is 0 if no value was kept. */
+	struct inode found;
 
 	/* Private to cut.c. */
 	request_step after_cut;
@@ -26,8 +28,8 @@ static inline struct commit_request *commit_of(struct request *r)
 static inline bool has_old_value(const struct handle *handle,
 				 const struct inode *inode)
 {
-	return handle->seen_size != 0 &&
-	       inode->rewritten <= handle->seen_written;
+	return handle->seen.size != 0 &&
+	       inode->rewritten <= handle->seen.written;
 }
 
 /*

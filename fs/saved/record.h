@@ -23,7 +23,7 @@
 enum {
 	SAVED_VERSION = 1,
 	SAVED_ALIGNMENT = 32, /* The size of a record is a multiple of this. */
-	SAVED_NUMBERS_MAX = 27,
+	SAVED_NUMBERS_MAX = 30,
 	SAVED_REQUEST_MAX = 128,
 };
 
@@ -123,6 +123,7 @@ struct saved_handle {
 	uint64_t view_read_start, view_ended, view_released, view_end;
 	uint64_t view_rewritten, last_from, last_to;
 	uint64_t seen_size, old_value_gone, skipped;
+	uint64_t seen_appended, can_cut, overtaken;
 };
 
 /* A lock owner that has used the handle. It follows the handle's record. */

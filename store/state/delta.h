@@ -56,6 +56,11 @@ struct delta {
 	uint64_t origin;     /* For event.origin. */
 	uint64_t node_id;    /* For inode.mod_node. */
 	uint32_t caller_uid; /* For inode.mod_uid. */
+	/*
+	 * The bytes that CUTs have kept in the tree, and in orphans. The latter
+	 * differ between nodes, and so must not count against the former.
+	 */
+	uint64_t kept_bytes[2];
 	/* For the history's events; see history_event.claim. */
 	char claim[EVENT_CLAIM_MAX + 1];
 	struct delta_event *events;

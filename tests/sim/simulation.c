@@ -24,6 +24,7 @@
 #include "tests/lib/fixtures/tempdir.h"
 #include "tests/sim/absences.h"
 #include "tests/sim/clients.h"
+#include "tests/sim/cuts.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/invariants.h"
 #include "tests/sim/lease_reads.h"
@@ -300,7 +301,7 @@ static bool is_converged(void)
 	unsigned i;
 
 	if (leader == NULL || !clients_idle() || !transactions_idle() ||
-	    !locks_idle(leader) || !members_idle()) {
+	    !cuts_idle() || !locks_idle(leader) || !members_idle()) {
 		return false;
 	}
 	(void)machine_view(leader, &view);
@@ -333,6 +334,7 @@ static void stop_activity(void)
 	sim_cancel(&replay_event);
 	clients_stop();
 	transactions_stop();
+	cuts_stop();
 	locks_stop();
 	lease_reads_stop();
 }
@@ -537,6 +539,7 @@ static void set_up(const struct simulation_config *c, const char *dir)
 	machines_init(&machines_config);
 	absences_start();
 	members_begin();
+	cuts_init(c->scenario == NULL && c->script == NULL && c->seed % 2 == 1);
 	lease_reads_init();
 	lease_rule_off = c->lease_rule_off;
 }
@@ -567,6 +570,7 @@ static void run_phases(void)
 		config->script();
 	} else if (config->swarm) {
 		transactions_start(config->think_max_us);
+		cuts_start(2 * config->think_max_us);
 		locks_start(config->think_max_us / 2);
 		if (sim_chance(500)) {
 			faults_draw_syncs();
@@ -579,6 +583,7 @@ static void run_phases(void)
 			lease_reads_start_random(config->uneven);
 		}
 		transactions_start(config->think_max_us);
+		cuts_start(2 * config->think_max_us);
 		(void)simulation_wait(NULL, config->duration_us);
 		heal_a_quorum();
 	}
@@ -622,6 +627,7 @@ void simulation_run(const struct simulation_config *c,
 		.orphan_reads = clients_count()->orphan_reads,
 		.transfers = transactions_count()->transfers,
 		.expired = transactions_count()->expired,
+		.cuts = cuts_kept(),
 		.handovers = locks_handovers(),
 	};
 	tear_down();

@@ -13,7 +13,8 @@
  *   can show more than its read index or a lease holder covers (read_checks.h);
  * - that the replicas have the same records and events, and that none reports a
  *   difference;
- * - the results that clients receive, including those of transactions;
+ * - the results that clients receive, including those of transactions and of
+ *   truncations, also across a raise of the cluster version (cuts.h);
  * - that a read right after a write sees all that any node has applied, also
  *   with --uneven, which slows down some links and disks;
  * - that no session or file expires early;
@@ -86,6 +87,7 @@ struct simulation_result {
 	uint64_t orphan_reads; /* Reads of open files after their removal. */
 	uint64_t transfers;    /* Of transactions.h. */
 	uint64_t expired;
+	uint64_t cuts;      /* Of cuts.h: those that kept appended numbers. */
 	uint64_t handovers; /* Of locks.h. */
 };
 

@@ -19,6 +19,7 @@
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
 #include "fs/file/open_order.h"
+#include "fs/file/stat_size.h"
 #include "fs/ops/control_file.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
@@ -282,6 +283,7 @@ void release_handle(struct fs *fs, struct handle *handle)
 		}
 	}
 	open_order_end_turn(&fs->files, handle);
+	stat_size_close(&fs->files, handle);
 	read_view_put(&fs->files, handle_close(&fs->files, handle));
 }
 

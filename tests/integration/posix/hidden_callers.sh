@@ -174,6 +174,9 @@ for node in 2 3; do
 		new_file_is_found_after_close "$key"
 	check "node $node: pread returns the newest value" pread_is_fresh "$key"
 	check "node $node: sequential reads return one value" read_is_whole "$key"
+	check "node $node: a reader gets no second end of file" \
+		limit "$(dirname "$0")/../lib/whole_values.py" \
+		a_reader_that_has_seen_the_end_goes_on_in_a_new_value "$key" "$K"
 	check "node $node: the log has one warning" poll is 1 \
 		grep -c 'caller-not-inspectable.*namespace' "$WORK/n$node.log"
 done

@@ -1,0 +1,230 @@
+/*
+ * The views of stat_size.h are on a list of their file, newest first. The last
+ * handle that could use them releases them when it is closed.
+ */
+#include "fs/file/stat_size.h"
+
+#include "fs/file/read_view.h"
+#include "fs/proc/caller.h"
+
+enum {
+	VIEWS_PER_FILE_MAX = 64,
+	READ_WITHIN_MS = 1000,
+};
+
+static bool awaits_first_read(const struct file *file)
+{
+	const struct handle *h;
+
+	DL_FOREACH (file == NULL ? NULL : file->handles, h) {
+		if (h->keeps_view && h->last_to == 0 && !h->is_closing) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Moves the view from its file to the list *dropped, for put_all(). */
+static void drop(struct read_view *view, struct read_view **dropped)
+{
+	LL_DELETE2(view->stat.file->stat_views, view, stat.next);
+	LL_PREPEND2(*dropped, view, stat.next);
+	view->stat.file = NULL;
+}
+
+static void put_all(struct files *files, struct read_view *views)
+{
+	while (views != NULL) {
+		struct read_view *view = views;
+
+		views = view->stat.next;
+		read_view_put(files, view);
+	}
+}
+
+struct read_view *stat_size_begin(struct files *files, uint64_t ino)
+{
+	bool is_needed;
+
+	mutex_lock(&files->lock);
+	is_needed = awaits_first_read(file_find(files, ino));
+	mutex_unlock(&files->lock);
+	return is_needed ? read_view_new(files) : NULL;
+}
+
+/* Adds the view, and drops the one that it supersedes, or else the oldest. */
+static void add(struct read_view *view, struct read_view **dropped)
+{
+	struct file *file = view->stat.file;
+	struct read_view *old;
+	unsigned n = 0;
+
+	LL_FOREACH2(file->stat_views, old, stat.next)
+	{
+		if (++n == VIEWS_PER_FILE_MAX ||
+		    (old->stat.tid == view->stat.tid &&
+		     old->stat.size == view->stat.size)) {
+			drop(old, dropped);
+			break;
+		}
+	}
+	LL_PREPEND2(file->stat_views, view, stat.next);
+}
+
+void stat_size_end(struct files *files, uint64_t ino, struct read_view *view,
+		   uint64_t size, pid_t tid)
+{
+	struct read_view *dropped = view;
+	struct file *file;
+
+	if (view == NULL) {
+		return;
+	}
+	mutex_lock(&files->lock);
+	file = file_find(files, ino);
+	if (size > 0 && awaits_first_read(file)) {
+		view->stat = (struct stat_size){.file = file,
+						.size = size,
+						.tid = tid,
+						.id = files->next_id++};
+		dropped = NULL;
+		add(view, &dropped);
+	}
+	mutex_unlock(&files->lock);
+	put_all(files, dropped);
+}
+
+static void note_actor(struct files *files, pid_t tid) REQUIRES(files->lock)
+{
+	files->actors[(size_t)tid % ACTORS_MAX] =
+		(struct actor){.tid = tid, .id = files->next_id};
+}
+
+void stat_size_note_write(struct files *files, struct handle *handle, pid_t tid)
+{
+	if (file_real(handle->file)->stat_views != NULL) {
+		note_actor(files, tid);
+	}
+}
+
+void stat_size_note_lock(struct files *files, pid_t tid)
+{
+	mutex_lock(&files->lock);
+	note_actor(files, tid);
+	mutex_unlock(&files->lock);
+}
+
+/* Callers outside the daemon's PID namespace all count as one process. */
+static bool share_process(pid_t a, pid_t b)
+{
+	const pid_t process = a == b ? 0 : caller_pid(a);
+
+	return a == b || (process != 0 && process == caller_pid(b));
+}
+
+/* Returns true if the process of `tid` has written or locked since `id`. */
+static bool has_acted(struct files *files, pid_t tid, uint64_t id)
+{
+	struct actor actors[ACTORS_MAX];
+
+	mutex_lock(&files->lock);
+	memcpy(actors, files->actors, sizeof(actors));
+	mutex_unlock(&files->lock);
+	for (size_t i = 0; i < ACTORS_MAX; i++) {
+		if (actors[i].id > id && share_process(tid, actors[i].tid)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Takes a reference to each view that fits the READ, and returns how many. */
+static size_t get_fitting(struct files *files, const struct io_request *io,
+			  struct read_view *out[VIEWS_PER_FILE_MAX])
+{
+	const struct handle *handle = io->base.handle;
+	struct read_view *view;
+	size_t n = 0;
+
+	mutex_lock(&files->lock);
+	LL_FOREACH2(file_real(handle->file)->stat_views, view, stat.next)
+	{
+		if (view->stat.size == io->size && view->stat.id > handle->id &&
+		    io->arrived_ms < view->opened_ms + READ_WITHIN_MS) {
+			view->refs++;
+			out[n++] = view;
+		}
+	}
+	mutex_unlock(&files->lock);
+	return n;
+}
+
+struct store_view *stat_size_find(struct files *files,
+				  const struct io_request *io,
+				  const struct read_view *newest)
+{
+	struct read_view *views[VIEWS_PER_FILE_MAX];
+	const size_t n = get_fitting(files, io, views);
+	const uint64_t ino = handle_ino(files, io->base.handle);
+	const pid_t tid = io->base.tid;
+	struct store_view *found = NULL;
+	struct inode then;
+	struct inode now;
+	const bool may_be_cut =
+		n > 0 && files_can_cut(files) &&
+		store_getattr(files->store, newest->state, ino, &now) == 0 &&
+		now.size > io->size && now.in_place == 0;
+
+	for (size_t i = 0; i < n; i++) {
+		const struct read_view *view = views[i];
+
+		if (may_be_cut && found == NULL &&
+		    store_getattr(files->store, view->state, ino, &then) == 0 &&
+		    then.rewritten != now.rewritten &&
+		    share_process(tid, view->stat.tid) &&
+		    !has_acted(files, tid, view->stat.id)) {
+			found = store_view_ref(view->state);
+		}
+		read_view_put(files, views[i]);
+	}
+	return found;
+}
+
+void stat_size_close(struct files *files, struct handle *handle)
+{
+	struct read_view *dropped = NULL;
+	struct file *file;
+
+	if (!handle->keeps_view) {
+		return;
+	}
+	mutex_lock(&files->lock);
+	handle->is_closing = true;
+	file = file_real(handle->file);
+	if (file->stat_views != NULL && !awaits_first_read(file)) {
+		while (file->stat_views != NULL) {
+			drop(file->stat_views, &dropped);
+		}
+	}
+	mutex_unlock(&files->lock);
+	put_all(files, dropped);
+}
+
+void stat_size_expire(struct files *files, uint64_t age_ms)
+{
+	const uint64_t now_ms = clock_ms();
+	struct read_view *dropped = NULL;
+	struct read_view *view;
+
+	mutex_lock(&files->lock);
+	DL_FOREACH (files->views, view) {
+		if (view->opened_ms + age_ms > now_ms) {
+			break; /* The oldest come first. */
+		}
+		if (view->stat.file != NULL) {
+			drop(view, &dropped);
+		}
+	}
+	mutex_unlock(&files->lock);
+	put_all(files, dropped);
+}

@@ -7,9 +7,11 @@
 #include "fs/daemon/http_server.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -84,6 +86,21 @@ static uint64_t end_overdue(struct http_server *server)
 	return DEADLINE_MS;
 }
 
+/*
+ * Without a free descriptor, accept(2) fails and leaves the listening socket
+ * readable. The library would try again at once.
+ */
+static void pause_if_out_of_descriptors(void)
+{
+	const int fd = eventfd(0, EFD_CLOEXEC);
+
+	if (fd < 0) {
+		(void)poll(NULL, 0, WAIT_MS_MAX);
+	} else {
+		(void)close(fd);
+	}
+}
+
 static void *serve(void *arg)
 {
 	struct http_server *server = arg;
@@ -93,6 +110,7 @@ static void *serve(void *arg)
 
 		(void)MHD_run_wait(server->daemon,
 				   (int32_t)MIN(wait_ms, WAIT_MS_MAX));
+		pause_if_out_of_descriptors();
 	}
 	return NULL;
 }

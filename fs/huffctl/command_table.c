@@ -519,7 +519,7 @@ const struct subcommand subcommands[] = {
 	 .help = "Writes a stopped node's tree as a tar archive, including the changes\n"
 		 "that are only in its Raft log. It needs no other node.\n"
 		 "\n"
-		 "  # (umask 077; set -C; huffctl export >files.tar)\n",
+		 "  # (set -C; huffctl export >files.tar)\n",
 	 .options = DATA_DIR},
 	{.name = "recover",
 	 .run = recover_run,

@@ -75,6 +75,7 @@ int export_run(const struct arguments *args)
 	struct datadir datadir;
 
 	output_check(tar_check_stdout(&err), &err);
+	output_make_private();
 	output_check(datadir_open_read_only(&datadir, args->data_dir, &err),
 		     &err);
 	progress_begin();

@@ -427,6 +427,32 @@ TEST(a_follower_asks_and_waits_for_the_index)
 	assert_int_equal(a.status, 0);
 }
 
+/* Returns the result of a read at a follower that has applied entry 60. */
+static int status_after_answer(struct read_index *r, uint64_t index) ON_LOOP
+{
+	static struct waiter a;
+
+	add(r, &a, 1, 1000);
+	flush(r, 3, 60);
+	read_index_receive_answer(r, sent.request_id, index);
+	flush(r, 3, 60);
+	return a.status;
+}
+
+TEST(an_answer_below_the_applied_index_needs_a_pair_commit)
+{
+	struct read_index r;
+
+	thread_become_loop();
+	begin(&r, READ_INDEX_FOLLOWER);
+	assert_int_equal(status_after_answer(&r, 60), 0);
+	assert_int_equal(status_after_answer(&r, 59), -ETIMEDOUT);
+	r.announced = 59;
+	assert_int_equal(status_after_answer(&r, 59), -ETIMEDOUT);
+	r.announced = 60;
+	assert_int_equal(status_after_answer(&r, 59), 0);
+}
+
 TEST(the_next_leader_is_asked_again)
 {
 	struct read_index r;

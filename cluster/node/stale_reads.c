@@ -15,7 +15,9 @@ static bool is_enabled(const struct node *node)
 
 bool node_may_read_stale(struct node *node)
 {
-	return is_enabled(node) && node_check_local_tree(node) == 0;
+	return is_enabled(node) &&
+	       !atomic_load(&node->comparison.is_outvoted) &&
+	       node_check_local_tree(node) == 0;
 }
 
 bool node_reads_stale(struct node *node)

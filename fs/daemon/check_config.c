@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "cluster/disk/datadir.h"
+#include "cluster/membership/one_user.h"
 #include "cluster/net/address.h"
 #include "cluster/net/listen_address.h"
 
@@ -141,6 +142,10 @@ int check_config(const struct options *o, const struct node_config *node,
 {
 	int rv = node_check(node, err);
 
+	if (rv == 0 && o->token_file[0] == '\0' && o->cert_file[0] == '\0' &&
+	    !o->insecure) {
+		rv = one_user_check(o->data_dir, err);
+	}
 	if (rv == 0) {
 		rv = check_addresses(o, err);
 	}

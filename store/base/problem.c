@@ -91,6 +91,7 @@ static const struct {
 		 "first save the files of the member that differs from the rest, "
 		 "since it may alone have acknowledged writes: copy .stale from "
 		 "its mount; then follow the advice of huffctl check --cluster"},
+	[PROBLEM_OUTVOTED] = {"member-differs", PROBLEM_UNREADY, READ_LOG},
 	[PROBLEM_CHECK_FAILED] =
 		{"check-failed", PROBLEM_REPORTED,
 		 "check this node's disk; if another member is healthy, stop "

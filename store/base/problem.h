@@ -44,6 +44,7 @@ enum problem_kind {
 	PROBLEM_HISTORY_FULL,
 	PROBLEM_HISTORY_INCONSISTENT,
 	PROBLEM_MEMBER_DIFFERS,
+	PROBLEM_OUTVOTED, /* Most voters agree on another tree. */
 	PROBLEM_CHECK_FAILED,
 	PROBLEM_ADDRESS_MISSING,
 	PROBLEM_ADDRESS_MISSING_ALONE, /* The only member goes on serving. */

@@ -48,7 +48,8 @@ bool parse_may_mean_months(const char *text);
 
 /*
  * Parses the TTL of a file: a duration, or an integer number of seconds. A TTL
- * of 0 or above EXPIRY_TTL_MAX_MS gives -ERANGE.
+ * of 0 or above EXPIRY_TTL_MAX_MS gives -ERANGE, and one that may mean months
+ * -EINVAL.
  */
 int parse_ttl(const char *text, uint64_t *out_ms);
 

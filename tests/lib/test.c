@@ -1,4 +1,5 @@
 #include <fnmatch.h>
+#include <stdlib.h>
 
 #include "tests/lib/test.h"
 
@@ -72,6 +73,8 @@ int test_main(int argc, char **argv)
 			return EXIT_USAGE;
 		}
 	}
+	/* A node that bootstraps need not wait for a call from a cluster. */
+	(void)setenv("HUFFLE_NEW_CLUSTER", "1", 1);
 	return cmocka_run_group_tests_name("tests", selected, NULL, NULL) != 0;
 }
 

@@ -173,6 +173,7 @@ static const struct state {
 	{PROBLEM_DUPLICATE_ID, "the detail", NULL},
 	{PROBLEM_DIVERGED, "the detail", NULL},
 	{PROBLEM_SUPERSEDED, "the detail", NULL},
+	{PROBLEM_OUTVOTED, "the detail", NULL},
 };
 
 struct verdict {
@@ -221,6 +222,9 @@ static void edit_status(struct status *status, enum problem_kind kind)
 		break;
 	case PROBLEM_ADDRESS_MISSING:
 		problem_set(&s->missing_address, kind, "the detail");
+		break;
+	case PROBLEM_OUTVOTED:
+		problem_set(&s->difference, kind, "the detail");
 		break;
 	default:
 		s->state = NODE_QUARANTINED;

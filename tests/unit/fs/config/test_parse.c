@@ -85,7 +85,10 @@ TEST(a_ttl_is_a_duration_or_seconds_within_limits)
 	assert_int_equal(parse_ttl("30", &ms), 0);
 	assert_int_equal(ms, 30000);
 	assert_int_equal(parse_ttl("3650d", &ms), 0);
+	assert_int_equal(parse_ttl("1H30M", &ms), 0);
+	assert_int_equal(parse_ttl("6m", &ms), 0);
 	assert_int_equal(parse_ttl("1.5s", &ms), 0);
+	assert_int_equal(parse_ttl("6M", &ms), -EINVAL);
 	assert_int_equal(parse_ttl("0", &ms), -ERANGE);
 	assert_int_equal(parse_ttl("0s", &ms), -ERANGE);
 	assert_int_equal(parse_ttl("3650d1ms", &ms), -ERANGE);

@@ -268,14 +268,13 @@ TEST(the_json_has_every_field)
 		HUFFLERAFT_VERSION, "request_timeout_ms", 10000, "trouble", "",
 		"read_mode", "lease", "lease", "held", "leases_used", 1);
 	json_t *history = json_pack(
-		"{s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:s, s:i, s:i, s:i, s:b}",
+		"{s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:i, s:s, s:i, s:i, s:i}",
 		"history_bytes", 22, "history_max_bytes", 23,
 		"history_revision", 21, "history_since", 86461,
 		"history_oldest", 3600, "history_points", 2,
 		"history_undo_bytes", 24, "history_spare_bytes", 25,
 		"history_loss", "disk", "history_loss_time", 26,
-		"history_whole_revision", 27, "history_whole_since", 28,
-		"history_retention_ambiguous", 0);
+		"history_whole_revision", 27, "history_whole_since", 28);
 	json_t *only_in_json = json_pack(
 		"{s:i, s:i, s:s, s:n, s:n, s:n, s:i, s:i, s:i, s:i, s:i, s:i,"
 		" s:i, s:i, s:s, s:i, s:n}",

@@ -1,6 +1,6 @@
 # Three nodes on one machine, to try huffleraft. In the unpacked archive, as root:
 #   (umask 077; set -C; head -c 32 /dev/urandom | base64 > token)
-#   mkdir -p node1/kv node2/kv node3/kv
+#   mkdir -p -m 0 node1/kv node2/kv node3/kv
 #   docker compose up --detach
 # The three mounts then appear in those directories.
 

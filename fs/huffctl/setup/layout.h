@@ -96,3 +96,12 @@ void layout_update(const struct layout *layout);
  * covered, or if it belongs to a cluster and `spare_member` is set.
  */
 bool layout_remove(struct layout *layout, bool spare_member);
+
+/*
+ * Gives an empty mount point the mode 0, so that an account gets an error while
+ * the node is stopped. Only root does this: no other user could then mount.
+ */
+void layout_close_mount_point(const struct layout *layout);
+
+/* Gives a mount point of mode 0 the mode 0755, unless a node is mounted. */
+void layout_open_mount_point(const struct layout *layout);

@@ -64,8 +64,8 @@ void service_end_redirection(const struct service *service);
 int service_start(const struct service *service, struct err *err);
 
 /*
- * Undoes service_start(), also a failed one, and the unit's protection of the
- * mount point. Returns when the daemon has exited or is overdue.
+ * Undoes service_start(), also a failed one, and the protection of the mount
+ * point. Returns when the daemon has exited or is overdue.
  */
 void service_stop(const struct service *service);
 

@@ -10,9 +10,9 @@
 
 set -eu
 
-# These start other programs, or read system calls from /proc.
-NEED_KERNEL="cluster_api_host fs_cache_helper fs_daemon_main fs_huffctl_main fs_proc_caller
-	store_state_compaction"
+# These start other programs, read system calls from /proc, or need sock_diag(7).
+NEED_KERNEL="cluster_api_config cluster_api_host fs_cache_helper fs_daemon_main fs_huffctl_main
+	fs_proc_caller store_state_compaction"
 
 here=$(cd "$(dirname "$0")" && pwd)
 top=${here%/tests/*}

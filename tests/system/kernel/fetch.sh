@@ -18,7 +18,7 @@ release=${1:?a Debian release}
 dir=${2:?a directory}
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../lib/apt_lib.sh"
-MODULES="virtio_pci 9pnet_virtio 9p fuse loop ext4 crc32c_generic veth bridge nf_tables"
+MODULES="virtio_pci 9pnet_virtio 9p fuse loop ext4 crc32c_generic veth bridge nf_tables tcp_diag"
 [ "$release" != bullseye ] || MODULES="$MODULES nft_counter" # Newer kernels have it in nf_tables.
 
 recipe=$(cat "$0" "$here/init.sh" | sha256sum)

@@ -58,6 +58,13 @@ last_revision() {
 	on 1 huffctl log -n 1 "$STATE" | cut -d ' ' -f 1
 }
 
+lists_no_empty_state() {
+	run 1 "huffctl log $STATE >/root/log; cat /root/log
+		for revision in \$(awk '\$5 == \"modify\" { print \$1 }' /root/log | grep .); do
+			test -s /mnt/kv/.rev/\$revision/${STATE#/mnt/kv/}
+		done"
+}
+
 # follow_with_revision HEADING REVISION: runs that transcript with this revision in place of the printed one.
 follow_with_revision() (
 	transcript=$(documented "$1" | sed -E "/^one# huffctl (revert|undo)/s/[0-9]+\$/$2/")
@@ -95,6 +102,7 @@ check "another machine has the result" has_resources 3 2
 
 GOOD=$(last_revision)
 must "a resource is removed from the state by mistake" in_checkout 2 'tofu state rm "terraform_data.item[1]"'
+check "the log lists no empty state" lists_no_empty_state
 check "root gets the earlier state back" follow_with_revision "Get an earlier state back" "$GOOD"
 check "the earlier state has both resources" has_resources 3 2
 
@@ -121,7 +129,7 @@ check "the failed applies have left the state alone" has_resources 1 5
 must "Terraform is killed during an apply" interrupt_terraform 6
 check "Terraform has left an empty state" is 0 on 1 stat -c %s "$STATE"
 check "Terraform would create everything again" in_checkout 2 'terraform plan -var n=6 | grep "6 to add"'
-check "root restores the state" follow_with_revision "If Terraform empties its state" "$(last_revision)"
+check "root restores the state" follow_with_revision "If the state is empty" "$(last_revision)"
 check "Terraform has its resources again" has_resources 2 5 terraform
 check "Terraform can write to the restored state" in_checkout 2 'terraform apply -auto-approve -var n=6'
 

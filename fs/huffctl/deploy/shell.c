@@ -70,7 +70,13 @@ static _Noreturn void execute(const struct deployment *d, const char *command,
 		mount_candidate(d, candidate);
 		enter_directory(d);
 	}
-	(void)execl("/bin/sh", "/bin/sh", "-c", command, NULL);
+	/* Every account can read the shell's arguments, but not its
+	 * environment. */
+	if (setenv("DEPLOY_COMMAND", command, 1) == 0) {
+		(void)execl("/bin/sh", "/bin/sh", "-c",
+			    "eval \"unset DEPLOY_COMMAND; $DEPLOY_COMMAND\"",
+			    NULL);
+	}
 	perror("cannot run /bin/sh");
 	_exit(1);
 }

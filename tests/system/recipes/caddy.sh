@@ -81,13 +81,17 @@ check "the directory keeps its owner and mode after further pastes" is "4110 700
 must "the account gets its ID back" run 3 'sed -i s/^caddy:x:4999/caddy:x:4110/ /etc/passwd'
 
 FIRST=$(main_pid caddy)
-must "a node restarts" on 1 systemctl restart huffleraft
+must "a node stops" on 1 systemctl stop huffleraft
+check "Caddy's reload fails while its node is stopped" fails on 1 systemctl reload caddy
+check "Caddy keeps serving after that reload" is hello request 1 www.example.com
+must "the node starts" eval 'on 1 systemctl start huffleraft && poll has_three_voters'
 must "that machine begins an order" begin_order second.example.com
 must "the authority continues" signal_authority CONT
 check "Caddy gets a certificate after its node's restart, and another machine answers the challenge" \
 	serves_site 1 second.example.com
 must "two nodes stop" lose_quorum
 must "reads fail" poll is_unavailable on 1 ls /mnt/kv/caddy
+check "Caddy's reload fails without a quorum" fails on 1 systemctl reload caddy
 check "Caddy keeps serving without a quorum" is hello request 1 www.example.com
 check "Caddy has kept running" is_same "$FIRST" main_pid caddy
 must "the nodes start" regain_quorum

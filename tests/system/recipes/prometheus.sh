@@ -52,7 +52,10 @@ check "with read-only, Prometheus has its targets without a quorum" scrapes "2 3
 must "the other machines boot" boot_others
 must "both entries exist" poll on 1 ls /mnt/kv/registry/web-machine2.json /mnt/kv/registry/web-machine3.json
 
-check "Prometheus stops following the services" stop_following prometheus
+check "Prometheus stops following the services" follow_docs 1 "Stop following the services"
+must "the copy and the mount differ" run 1 'echo local >/srv/prometheus-entries/note; echo shared >/mnt/kv/registry/note'
+must "a second paste is refused" not paste_block 1 "Stop following the services"
+check "a second paste keeps the local files" is local on 1 cat /srv/prometheus-entries/note
 must "the machine leaves the cluster" leave_cluster web-target
 check "Prometheus keeps its targets without huffleraft" scrapes "2 3"
 

@@ -11,13 +11,6 @@ add_instance() {
 		follow_docs "$1" "Register a service" && follow_docs "$1" "$2"
 }
 
-# stop_following UNIT: on machine 1. For Prometheus, the block's first line gives way to its comment.
-stop_following() {
-	block=$(documented "Stop following the services") || return 1
-	[ "$1" = traefik ] || block=$(printf '%s\n' "$block" | sed '1s/.*# Or: //')
-	run 1 "$block"
-}
-
 # leave_cluster UNIT: disables the unit that registers the service, and boots machine 1 without huffleraft.
 leave_cluster() {
 	on 2 systemctl disable --now "$1" && on 3 systemctl disable --now "$1" &&

@@ -329,6 +329,10 @@ scenario_nftables() {
 	check "nftables: a second preparation adds no line" is 1 on 1 grep -c '^include' /etc/nftables.conf
 	must "there is a key to read" edit key value
 	must "nftables has rules" edit nftables/shared.nft "$(rules 8740)"
+	must "one machine includes a local table from a similar path" run 1 'mkdir -p /etc/nftables
+		echo "table inet docker { }" >/etc/nftables/docker.nft
+		echo "include \"/etc/nftables/docker.nft\"" >>/etc/nftables.conf'
+	check "nftables: add takes no local file for a shared one" add_service 1 nftables 2
 	follow_nftables_notes
 	rejects "a fatal rule in another table" "resets table inet mail" "$(rules 8704 | sed s/shared/mail/)"
 	rejects "a table of another family" "resets table ip shared" 'add table shared'

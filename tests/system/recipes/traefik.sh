@@ -7,81 +7,90 @@
 . "$(dirname "$0")/registry_lib.sh"
 
 need_program traefik
-NO_ROUTE="404 page not found"
+ROUTES=/var/lib/traefik-routes/web.yml
 
 request() {
 	on 1 curl -s -m 2 -H "Host: www.example.com" localhost
 }
 
-# answers TEXT
+# Prints the different answers to six requests.
 answers() {
-	poll is "$1" request
+	for _ in 1 2 3 4 5 6; do
+		request || echo "no answer"
+	done | sort -u | xargs
 }
 
-has_route() {
-	request | grep -x 'machine[23]'
+# reaches MACHINES: waits until the requests go to exactly these.
+reaches() {
+	poll is "$1" answers
+}
+
+# lists MACHINES: waits until Traefik's file has exactly these.
+lists() {
+	poll is "$1" run 1 "grep -o 'machine[0-9]' $ROUTES | sort | xargs"
 }
 
 install_traefik() {
-	documented "An entry for Traefik" 2 | write_file 1 /etc/systemd/system/traefik.service &&
+	follow_docs 1 "Give Traefik the entries" &&
+		documented "Give Traefik the entries" 2 | write_file 1 /etc/systemd/system/traefik.service &&
 		on 1 systemctl enable --now traefik
+}
+
+# Removes the directory, although the instances renew their entries meanwhile.
+remove_registry() {
+	BEFORE=$(on 1 cat /mnt/kv/.revision) && poll on 1 rm -rf /mnt/kv/registry
 }
 
 must "three machines form a cluster" form_cluster
 must "nginx gives up port 80" on 1 systemctl disable --now nginx
 check "a machine registers its service" add_instance 2 "An entry for Traefik"
-must "the entry exists" poll on 1 test -e /mnt/kv/registry/web-machine2.yml
+must "the entry exists" poll on 1 test -e /mnt/kv/registry/web-machine2.url
 must "the first block is pasted again" paste_block 2 "Register a service"
 check "another account cannot add an entry" fails_with "Permission denied" \
-	on 2 runuser -u nobody touch /mnt/kv/registry/other.yml
+	on 2 runuser -u nobody touch /mnt/kv/registry/other.url
 
-must "Traefik has only its unit" install_traefik
-must "one machine boots early after a power cut" boot_alone
-must "Traefik has failed to read the directory" poll run 1 'journalctl --boot --unit traefik | grep /mnt/kv/registry'
-must "the other machines boot" boot_others
-must "the entry exists" poll on 1 test -e /mnt/kv/registry/web-machine2.yml
-check "without the drop-in, a Traefik that started before the quorum has no route" is "$NO_ROUTE" request
-
-check "Traefik gets the drop-in" follow_docs 1 "Start Traefik with the node"
-check "Traefik routes to the service" answers machine2
+check "Traefik gets the entries" install_traefik
+check "Traefik routes to the service" reaches machine2
 check "Traefik does not run as root" is_unprivileged traefik
 must "the service stops" on 2 systemctl stop web
-check "the route of an unhealthy service disappears" answers "$NO_ROUTE"
+check "an unhealthy service leaves Traefik's file" lists ""
+check "Traefik has no server without an instance" reaches "no available server"
 must "Traefik's node restarts" on 1 systemctl restart huffleraft
-must "Traefik has started" answers "$NO_ROUTE"
 must "another machine registers its service" add_instance 3 "An entry for Traefik"
-check "Traefik finds a new instance after its node's restart" answers machine3
-
+check "Traefik finds a new instance after its node's restart" reaches machine3
 must "the first service starts" on 2 systemctl start web
-must "both entries exist" poll on 1 test -e /mnt/kv/registry/web-machine2.yml
-SERVING=$(request | tr -cd 23)
-must "the machine that gets the requests dies" end_machine "$SERVING" KILL
-check "the other instance takes over" answers "machine$((5 - SERVING))"
-must "the other service stops" on $((5 - SERVING)) systemctl stop web
-check "the route of a dead machine disappears" answers "$NO_ROUTE"
-must "that service starts" on $((5 - SERVING)) systemctl start web
-must "its route returns" poll has_route
-must "the dead machine boots" boot_machine "$SERVING"
+check "Traefik spreads the requests over both instances" reaches "machine2 machine3"
+
+must "an entry has other text than an address" run 2 \
+	'printf "%s\n" "\"}, {{ broken" "registry/web-x.url	http://machine1" >/mnt/kv/registry/web-odd.url'
+must "a machine dies" end_machine 3 KILL
+check "the other instance takes over" reaches machine2
+check "Traefik's file has neither a dead machine nor the odd entry" lists machine2
+must "the dead machine boots" boot_machine 3
+check "the instance returns with its machine" reaches "machine2 machine3"
+
+must "the registry is removed by mistake" remove_registry
+must "the removal is undone" on 1 huffctl undo --yes --removed /mnt/kv/registry "$((BEFORE + 1))..$(on 1 cat /mnt/kv/.revision)"
+check "Traefik has both instances after rm -rf and undo" reaches "machine2 machine3"
+must "a service stops" on 3 systemctl stop web
+check "Traefik's file follows the restored registry" lists machine2
+must "that service starts" on 3 systemctl start web
+must "its route returns" reaches "machine2 machine3"
 
 must "two nodes stop" lose_quorum
 must "reads fail" poll is_unavailable on 1 ls /mnt/kv/registry
-check "Traefik keeps its routes without a quorum" has_route
-must "one machine boots early after a power cut" boot_alone
-check "Traefik does not start without a quorum" poll has_failed_to_start traefik
-must "the other machines boot" boot_others
-check "Traefik has its routes once the quorum is back" poll has_route
-check "reads without a quorum are allowed" follow_docs 1 "Without a quorum"
-must "one machine boots alone" boot_alone
-check "with read-only, Traefik has its routes without a quorum" \
-	poll is 502 on 1 curl -s -o /dev/null -w '%{http_code}' -H "Host: www.example.com" localhost
-must "the other machines boot" boot_others
-must "the service is reachable" poll has_route
+check "Traefik keeps its routes without a quorum" reaches "machine2 machine3"
+must "a service stops" on 3 systemctl stop web
+check "Traefik avoids a dead instance without a quorum" reaches machine2
+must "Traefik's machine reboots" eval 'end_machine 1 KILL && boot_machine 1'
+check "Traefik starts with its routes without a quorum" reaches machine2
+must "the nodes start" regain_quorum
+check "Traefik's file follows the registry once the quorum is back" lists machine2
+must "the service starts" on 3 systemctl start web
+must "its route returns" reaches "machine2 machine3"
 
-check "Traefik stops following the services" stop_following traefik
-must "the copy and the mount differ" run 1 'echo local >/srv/traefik-entries/note; echo shared >/mnt/kv/registry/note'
-must "a second paste is refused" not stop_following traefik
-check "a second paste keeps the local files" is local on 1 cat /srv/traefik-entries/note
+must "Traefik stops following the services" on 1 systemctl disable --now web-routes
 must "the machine leaves the cluster" leave_cluster web-route
-check "Traefik keeps its routes without huffleraft" poll has_route
+check "Traefik keeps its routes without huffleraft" reaches "machine2 machine3"
 
 finish

@@ -18,15 +18,21 @@ serve_metrics() {
 	run "$1" "echo metrics-listen = 10.0.0.$1:8742 >>/etc/huffleraft/huffleraft.conf; systemctl reload huffleraft"
 }
 
-# Machine 3 is no member, so it has no daemon to scrape.
+# add_under KEY: inserts standard input into the prometheus.yml of machine 3.
+add_under() {
+	sed -i "/^$1:/r /dev/stdin" "$WORK/root3/etc/prometheus/prometheus.yml"
+}
+
+# Edits Debian's configuration. Machine 3 is no member, so it has no daemon to scrape. Debian's
+# own jobs get no targets, or each alert of that machine would fire twice.
 start_prometheus() {
-	{
-		echo 'global: {scrape_interval: 2s, evaluation_interval: 2s}'
-		documented "Prometheus and probes" | sed 's/, 10.0.0.3:8742//'
-		documented "Alert on deployments and backups" 2
-	} | write_file 3 /etc/prometheus/prometheus.yml &&
+	run 3 'sed -Ei "s/(_interval|_timeout): +[0-9]+s/\1: 2s/; s/\[.localhost:9[0-9]+.\]/[]/" /etc/prometheus/prometheus.yml' &&
+		documented "Prometheus and probes" | add_under rule_files &&
+		documented "Prometheus and probes" 2 | sed 's/, 10.0.0.3:8742//' | add_under scrape_configs &&
+		documented "Alert on deployments and backups" 2 | add_under scrape_configs &&
 		run 3 'sed -E "s/for: (20m|1h)/for: 50s/; s/> 600/> 70/" /usr/share/doc/huffleraft/examples/huffleraft-alerts.yml \
-			>/etc/prometheus/huffleraft-alerts.yml; systemctl start prometheus'
+			>/etc/prometheus/huffleraft-alerts.yml
+			promtool check config /etc/prometheus/prometheus.yml; systemctl start prometheus'
 }
 
 # install_job I HEADING [N]
@@ -123,21 +129,21 @@ must "a member's backups have failed for two days" run 1 'mount -o ro -t tmpfs t
 	touch -d "-2 days" /var/lib/huffleraft-backup/*; ! systemctl start huffleraft-backup'
 must "the mirror has been stopped for two minutes" run 3 "systemctl stop $MIRROR; touch -d '-2 minutes' /srv/web/confirmed"
 must "a member's cron dies" on 2 systemctl stop cron
-must "a second mirror has never had a copy" run 3 "$(documented "Monitor a mirror" 2 | sed 's/web/new/g')"
+must "a second mirror has never had a copy" run 3 "$(documented "Monitor a mirror" 2 | sed 's/web/new.example/g; s,^\*/5,*,')"
 check "a rejected edit fires" fires "DoctorWarns 10.0.0.1 deploy"
 check "a failing backup fires" fires "DoctorWarns 10.0.0.1 backup"
 check "a stopped mirror fires" fires "FileOutdated 10.0.0.3 huffleraft-mirror-web.prom"
-check "a mirror that fails from the start fires" fires "FileOutdated 10.0.0.3 huffleraft-mirror-new.prom"
+check "a mirror that fails from the start fires" fires "FileOutdated 10.0.0.3 huffleraft-mirror-new.example.prom"
 check "a dead job fires" fires "FileOutdated 10.0.0.2 huffleraft-doctor.prom"
-check "the hourly mail names a failing backup" exits_with 0 "is overdue" mail_of 1 17 "Get mail about problems"
+check "the hourly mail names a failing backup" exits_with 0 "has failed" mail_of 1 17 "Get mail about problems"
 check "a stopped mirror gets mail" exits_with 0 "is outdated" mail_of 3 17 "Monitor a mirror" 3
 
 must "the edit is corrected" edit good
 must "a backup succeeds" run 1 'umount /var/backups/huffleraft; systemctl restart huffleraft-backup'
 must "the mirror starts" on 3 systemctl start "$MIRROR"
 must "cron starts" on 2 systemctl start cron
-must "the second mirror is ended" on 3 rm /etc/cron.d/huffleraft-mirror-new "$COLLECTOR/huffleraft-mirror-new.prom"
-check "cron alone clears each alert after its cure" poll is "" query "$FIRING"
+must "the second mirror has a copy for the next hour" run 3 'mkdir /srv/new.example; touch -d "1 hour" /srv/new.example/confirmed'
+check "cron alone clears each alert after its cure, also for a mirror whose name has a dot" poll is "" query "$FIRING"
 
 must "a deployment stops" on 1 systemctl stop "$DEPLOYMENT"
 must "a member's node_exporter stops" on 2 systemctl stop prometheus-node-exporter

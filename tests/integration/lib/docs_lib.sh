@@ -50,3 +50,13 @@ run_documented() {
 	PATH=$(dirname "$HUFFCTL"):$(dirname "$HUFFLERAFT"):$PATH \
 		limit sh -ex "$WORK/documented.sh"
 }
+
+# dead_links DIR: prints each relative link of the Markdown files there that names no file.
+dead_links() (
+	cd "$1" && [ -e docs/README.md ] || exit
+	for page in $(find . -name '*.md' | sort); do
+		for link in $(sed '/^ *```/,/^ *```/d' "$page" | grep -o '\]([^):]*)' | tr -d ']()'); do
+			[ -e "${page%/*}/${link%%#*}" ] || echo "$page: $link"
+		done
+	done
+)

@@ -51,6 +51,7 @@ for file in usr/bin/huffctl sbin/mount.huffleraft sbin/mount.fuse.huffleraft \
 	"$DOC/examples/*.yml" "$DOC/CHANGELOG.md" "$DOC/docs/cluster.svg"; do
 	check "/$file is installed" inside "test -s /$file"
 done
+check "no link of the installed manual is dead" is "" dead_links "$ROOT/$DOC"
 check "needrestart ignores the nodes' units" \
 	"$SOURCE/tests/system/package/needrestart.sh" "$ROOT"
 check "the unit is not enabled" \

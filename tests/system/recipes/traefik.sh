@@ -30,6 +30,11 @@ lists() {
 	poll is "$1" run 1 "grep -o 'machine[0-9]' $ROUTES | sort | xargs"
 }
 
+# Traefik reads its file up to two seconds late, so its answers alone may be outdated.
+has_both() {
+	lists "machine2 machine3" && reaches "machine2 machine3"
+}
+
 install_traefik() {
 	follow_docs 1 "Give Traefik the entries" &&
 		documented "Give Traefik the entries" 2 | write_file 1 /etc/systemd/system/traefik.service &&
@@ -59,7 +64,7 @@ must "Traefik's node restarts" on 1 systemctl restart huffleraft
 must "another machine registers its service" add_instance 3 "An entry for Traefik"
 check "Traefik finds a new instance after its node's restart" reaches machine3
 must "the first service starts" on 2 systemctl start web
-check "Traefik spreads the requests over both instances" reaches "machine2 machine3"
+check "Traefik spreads the requests over both instances" has_both
 
 must "an entry has other text than an address" run 2 \
 	'printf "%s\n" "\"}, {{ broken" "registry/web-x.url	http://machine1" >/mnt/kv/registry/web-odd.url'
@@ -67,15 +72,15 @@ must "a machine dies" end_machine 3 KILL
 check "the other instance takes over" reaches machine2
 check "Traefik's file has neither a dead machine nor the odd entry" lists machine2
 must "the dead machine boots" boot_machine 3
-check "the instance returns with its machine" reaches "machine2 machine3"
+check "the instance returns with its machine" has_both
 
 must "the registry is removed by mistake" remove_registry
 must "the removal is undone" on 1 huffctl undo --yes --removed /mnt/kv/registry "$((BEFORE + 1))..$(on 1 cat /mnt/kv/.revision)"
-check "Traefik has both instances after rm -rf and undo" reaches "machine2 machine3"
+check "Traefik has both instances after rm -rf and undo" has_both
 must "a service stops" on 3 systemctl stop web
 check "Traefik's file follows the restored registry" lists machine2
 must "that service starts" on 3 systemctl start web
-must "its route returns" reaches "machine2 machine3"
+must "its route returns" has_both
 
 must "two nodes stop" lose_quorum
 must "reads fail" poll is_unavailable on 1 ls /mnt/kv/registry
@@ -87,7 +92,7 @@ check "Traefik starts with its routes without a quorum" reaches machine2
 must "the nodes start" regain_quorum
 check "Traefik's file follows the registry once the quorum is back" lists machine2
 must "the service starts" on 3 systemctl start web
-must "its route returns" reaches "machine2 machine3"
+must "its route returns" has_both
 
 must "Traefik stops following the services" on 1 systemctl disable --now web-routes
 must "the machine leaves the cluster" leave_cluster web-route

@@ -95,7 +95,7 @@ static int read_pax(struct tar_headers *h, char *at, size_t left,
 static int append(struct tar_headers *h, FILE *input, uint64_t len)
 {
 	if (len > TAR_HEADERS_MAX - h->len) {
-		return fail(h, "the headers of a member exceed 16 MiB");
+		return fail(h, "the headers of a member exceed 2 MiB");
 	}
 	if (fread(h->blocks + h->len, 1, len, input) != len) {
 		return fail(h, ferror(input) ? strerror(errno)

@@ -12,7 +12,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-enum { TAR_BLOCK = 512, TAR_HEADERS_MAX = 16 * 1024 * 1024 };
+enum { TAR_BLOCK = 512, TAR_HEADERS_MAX = 2 * 1024 * 1024 };
 
 enum tar_name {
 	TAR_PATH,

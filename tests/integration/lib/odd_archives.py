@@ -115,7 +115,7 @@ def malformed():
     data = archive(member("a", pax_headers={"comment": "1"}))
     for record in b"99 comment=1\n", b"00 comment=1\n", b"13 comment 1\n", b"11 comment=1\n":
         refuses(data.replace(b"13 comment=1\n", record), b"not a complete")
-    refuses(archive(member("a", pax_headers={"comment": "1" * (16 << 20)})), b"not a complete")
+    refuses(archive(member("a", pax_headers={"comment": "1" * (2 << 20)})), b"not a complete")
 
 
 if __name__ == "__main__":

@@ -70,8 +70,7 @@ static _Noreturn void execute(const struct deployment *d, const char *command,
 		mount_candidate(d, candidate);
 		enter_directory(d);
 	}
-	/* Every account can read the shell's arguments, but not its
-	 * environment. */
+	/* Any account can read the arguments, but not the environment. */
 	if (setenv("DEPLOY_COMMAND", command, 1) == 0) {
 		(void)execl("/bin/sh", "/bin/sh", "-c",
 			    "eval \"unset DEPLOY_COMMAND; $DEPLOY_COMMAND\"",

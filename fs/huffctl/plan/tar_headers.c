@@ -21,6 +21,7 @@ enum {
 	TYPE_AT = 156
 };
 
+/* What a global header would set for the members that follow. */
 #define MEMBER_KEYS "@(*path|size|[ug]id|[ug]name|mtime|*.xattr.*|*.acl.*)"
 
 static int fail(struct tar_headers *h, const char *problem)
@@ -53,7 +54,10 @@ static int take_record(struct tar_headers *h, const char *key, char *value,
 				memcpy(check_calloc(1, len + 1), value, len);
 		}
 	}
-	for (size_t i = 0; strstr(key, ".xattr.") == NULL && i < len; i++) {
+	if (strstr(key, ".xattr.") != NULL) {
+		return 0; /* libarchive does not convert its value. */
+	}
+	for (size_t i = 0; i < len; i++) {
 		value[i] = isascii(value[i]) ? value[i] : '_';
 	}
 	return 0;

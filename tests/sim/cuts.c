@@ -173,6 +173,7 @@ static int submit_raise(struct consensus *c, uint64_t id, uint64_t now_ms)
 	(void)c;
 	(void)id;
 	(void)now_ms;
+	assert_on_loop();
 	return cluster_version_raise(&machine_leader()->node->cluster_version,
 				     CLUSTER_VERSION_NEWEST);
 }

@@ -89,6 +89,10 @@ check_paused_holder() {
 	check_mapped "n$1: a third holder locks a mapped file" \
 		spawn "mapper$1" mapper "$WORK/m$1/$file.m" \
 			"$WORK/readym$1" "$WORK/gom$1"
+	must "n$1: a fourth holder locks, and will truncate" \
+		spawn "truncator$1" truncator "$WORK/m$1/$file.t" \
+			"$WORK/readyt$1" "$WORK/got$1"
+	check "n$1: the fourth can truncate under its lock" poll exists "readyt$1"
 	check "n$1: the first has its lock" poll exists "ready$1"
 	check "n$1: the second has its lock" poll exists "readyw$1"
 	check_mapped "n$1: the third has its lock" poll exists "readym$1"
@@ -107,6 +111,8 @@ check_paused_holder() {
 		py take "$WORK/m$2/$file.w" posix second
 	check_mapped "n$2: the third lock is free" \
 		py take "$WORK/m$2/$file.m" posix second
+	check "n$2: the fourth lock is free" \
+		py take "$WORK/m$2/$file.t" posix second
 	check "n$1: the write during the pause has no result yet" still_waits "writer$1"
 	check "n$1 resumes" signal_node "$1" CONT
 	check "n$1: the write during the pause is refused" \
@@ -118,6 +124,15 @@ check_paused_holder() {
 		holds "$WORK/m$2/$file" second
 	check "n$2: the second holder's write was not applied" \
 		holds "$WORK/m$2/$file.w" second
+	check "n$1: beside a lost lock, the program truncate works" \
+		limit truncate -s 4 "$WORK/m$1/$file.t"
+	check "n$1: beside a lost lock, the next holder can truncate" \
+		py truncate_locked "$WORK/m$1/$file.t"
+	must "n$2: the file is written again" py take "$WORK/m$2/$file.t" posix second
+	must "n$1: the fourth holder continues" touch "$WORK/got$1"
+	check "n$1: a lost fcntl lock stops every truncation by its process" \
+		printed "truncator$1" "ftruncate ESTALE truncate ESTALE open ESTALE"
+	check "n$2: no such truncation was applied" holds "$WORK/m$2/$file.t" second
 	check_mapped "n$1: the third stores into its mapping" touch "$WORK/gom$1"
 	check_mapped "n$1: msync fails with ESTALE" \
 		printed "mapper$1" "msync ESTALE"

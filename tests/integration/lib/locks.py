@@ -456,6 +456,39 @@ def writer(path, ready, go):
         say(f"write {errno.errorcode[error.errno]}")
 
 
+def truncator(path, ready, go):
+    """Holds a POSIX lock while its node is paused, then truncates the file
+    without the locked descriptor, and prints each result."""
+    def report(what, call, *args):
+        try:
+            call(*args)
+            say(f"{what} ok")
+        except OSError as error:
+            say(f"{what} {errno.errorcode[error.errno]}")
+
+    lock(opened(path), "posix", "exclusive")
+    other = opened(path)
+    os.ftruncate(other, 3)
+    os.truncate(path, 2)
+    with open(ready, "w"):
+        pass
+    until(lambda: os.path.exists(go))
+    report("ftruncate", os.ftruncate, other, 1)
+    report("truncate", os.truncate, path, 1)
+    report("open", os.open, path, os.O_WRONLY | os.O_TRUNC)
+
+
+def truncate_locked(path):
+    """Truncates the file in each way, under a new POSIX lock."""
+    fd, other = opened(path), opened(path)
+    lock(fd, "posix", "exclusive")
+    os.ftruncate(other, 3)
+    os.truncate(path, 2)
+    assert os.fstat(fd).st_size == 2
+    os.close(os.open(path, os.O_WRONLY | os.O_TRUNC))
+    until(lambda: os.stat(path).st_size == 0)
+
+
 def mapper(path, ready, go):
     """Writes through a mapping while another descriptor holds the lock."""
     fd = opened(path)
@@ -499,6 +532,7 @@ COMMANDS = {
     "killed_waiter": killed_waiter, "killed_holder": killed_holder,
     "no_deadlock": no_deadlock, "with_file": with_file, "fenced": fenced,
     "writer": writer, "mapper": mapper, "fails": fails,
+    "truncator": truncator, "truncate_locked": truncate_locked,
 }
 
 if __name__ == "__main__":

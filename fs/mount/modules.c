@@ -92,6 +92,7 @@ void fs_init(struct fs *fs, const struct options *options,
 	fs->invalidator.backlog.ready_cb = backlog_ready_cb;
 	fs->invalidator.backlog.ctx = fs;
 	page_cache_init(&fs->page_cache, &fs->files);
+	mappings_init(&fs->mappings, &fs->page_cache);
 	generation_init(&fs->generations);
 	past_slots_init(&fs->past);
 	fs->past_handle.ops = control_ops_of(fs, STALE_ROOT_INO);
@@ -119,6 +120,7 @@ void fs_fini(struct fs *fs)
 	cleanups_fini(&fs->cleanups);
 	past_slots_fini(&fs->past);
 	generation_fini(&fs->generations);
+	mappings_fini(&fs->mappings);
 	page_cache_fini(&fs->page_cache);
 	invalidate_fini(&fs->invalidator);
 	files_fini(&fs->files);
@@ -142,4 +144,5 @@ void fs_note_change(struct fs *fs, const struct store_change *change)
 {
 	invalidate_changed(&fs->invalidator, change);
 	page_cache_changed(&fs->page_cache, change);
+	mappings_changed(&fs->mappings, change);
 }

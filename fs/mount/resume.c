@@ -205,6 +205,7 @@ static void restore(struct fs *fs, struct fuse_session *session,
 		break;
 	case SAVED_HANDLE:
 		files_restore_handle(&fs->files, &fs->shares, &r->handle);
+		mappings_restore(&fs->mappings, r->handle.ino);
 		break;
 	case SAVED_OWNER:
 		lock_owner_restore(&fs->files, &r->owner);

@@ -8,6 +8,7 @@
 #include <fcntl.h>
 
 #include "fs/cache/invalidate.h"
+#include "fs/cache/mappings.h"
 #include "fs/cache/page_cache.h"
 #include "fs/config/options.h"
 #include "fs/control/control.h"
@@ -56,6 +57,7 @@ struct fs {
 	struct files files;
 	struct invalidator invalidator;
 	struct page_cache page_cache;
+	struct mappings mappings;
 	struct generations generations;
 	struct cleanups cleanups;
 	struct trims trims;

@@ -250,6 +250,36 @@ static void warn_if_denied(struct fs *fs)
 	}
 }
 
+/* A close cannot fail, so the locks go even if the write-back has failed. */
+static void release_flushed(struct request *r, int status)
+{
+	(void)status;
+	release_handle(fs_of(r), r->handle);
+	request_free(r);
+}
+
+/*
+ * Releases the handle. If that gives up an exclusive lock, the stores to the
+ * file's mappings are written back first.
+ */
+static void release_after_pages(struct fs *fs, uint64_t ino,
+				struct handle *handle)
+{
+	struct request *r = NULL;
+
+	if (mappings_contains(&fs->mappings, ino) &&
+	    lock_owner_any_exclusive(&fs->files, handle)) {
+		r = request_new(&fs->requests, NULL, VERB_CLOSE, 0);
+	}
+	if (r == NULL) {
+		release_handle(fs, handle);
+		return;
+	}
+	r->ino = ino;
+	r->handle = handle;
+	mappings_sync(&fs->mappings, r, MAPPINGS_RELEASE, release_flushed);
+}
+
 void fs_op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of_req(req);
@@ -261,9 +291,10 @@ void fs_op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	 */
 	page_cache_release(&fs->page_cache, ino,
 			   handle != NULL ? fi->flags : O_RDONLY);
+	mappings_note_release(&fs->mappings, ino);
 	reply_status(req, 0);
 	if (handle != NULL) {
-		release_handle(fs, handle);
+		release_after_pages(fs, ino, handle);
 	}
 	warn_if_denied(fs);
 }

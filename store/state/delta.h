@@ -54,6 +54,7 @@ struct delta {
 	bool is_trial;        /* See delta_begin_trial(). */
 	/* The source of the current command's events. A rule may change it. */
 	uint64_t origin;     /* For event.origin. */
+	uint64_t writer;     /* For store_change.writer. */
 	uint64_t node_id;    /* For inode.mod_node. */
 	uint32_t caller_uid; /* For inode.mod_uid. */
 	/*

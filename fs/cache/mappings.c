@@ -237,6 +237,9 @@ static const char *reason_of(int error)
 	switch (error) {
 	case -ECANCELED:
 		return "the file is mapped, and the node is stopping";
+	case -ENODATA:
+		return "the lock is changed, but stores to the file's mapping "
+		       "could not be written, and are lost";
 	case -EACCES:
 		return "the file is mapped, and the daemon may not open it to "
 		       "update the mapping; let the daemon's user read it";
@@ -256,8 +259,9 @@ static void run_step(struct request *r, request_step step, int error)
 {
 	if (error != 0) {
 		r->reason = reason_of(error);
+		error = error == -ENODATA ? -EIO : -ENOLCK;
 	}
-	step(r, error != 0 ? -ENOLCK : 0);
+	step(r, error);
 }
 
 void mappings_sync(struct mappings *m, struct request *r,
@@ -336,9 +340,10 @@ static int refresh(struct mappings *m, struct mapping *file) REQUIRES(m->lock)
 	/* The second pass covers the changes so far. */
 	unschedule(m, file);
 	file->is_stale = false;
-	if (rv == 0) {
+	if (rv == 0 || rv == -ENODATA) {
 		rv = run_pass(m, file->ino, false);
 	}
+	rv = rv == -ENODATA ? 0 : rv; /* The pages are current all the same. */
 	file->is_stale |= rv != 0;
 	file->is_refreshing = false;
 	file->is_gone |= file->is_guessed;

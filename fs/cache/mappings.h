@@ -96,8 +96,8 @@ enum mappings_need {
 
 /*
  * Does what r->ino needs, and runs the step, at once or on the module's thread.
- * If the helper fails, the step gets -ENOLCK, and r->reason is set. A failed
- * write-back is no such failure: msync(2) and fsync(2) report it.
+ * The step gets -ENOLCK if the helper fails, and -EIO if a flush has lost
+ * stores. r->reason is then set.
  */
 void mappings_sync(struct mappings *m, struct request *r,
 		   enum mappings_need need, request_step step);

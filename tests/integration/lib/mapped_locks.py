@@ -158,6 +158,20 @@ def an_unlock_writes_back_a_file_whose_name_is_gone(a, b):
     equal(get(b + "/other name"), b"new")
 
 
+def an_unlock_works_but_reports_stores_that_are_lost(a, b):
+    put(a + "/expires", b"old")
+    fd, pages = mapped(a + "/expires")
+    other = opened(b + "/expires")
+    lock(fd, "flock", "exclusive")
+    os.setxattr(a + "/expires", "user.huffleraft.ttl", b"1s")
+    until(lambda: os.fstat(fd).st_nlink == 0)
+    until(lambda: not os.path.exists(a + "/expires"))
+    pages[:] = b"new"  # An expired file takes no writes.
+    fails(errno.EIO, lock, fd, "flock", "unlock")
+    assert b"are lost" in get(a + "/.error")
+    lock(other, "flock", "exclusive", wait=False)
+
+
 def a_downgrade_writes_back(a, b):
     for kind in KINDS:
         put(f"{a}/{kind}", b"old")

@@ -505,7 +505,7 @@ static int run_jobs(inspect_job job, int n)
 
 	assert_int_equal(sem_init(&tally.ended, 0, 0), 0);
 	for (int i = 0; i < n; i++) {
-		inspect_start(job, &i, sizeof(i), count_finished, &tally);
+		inspect_start(job, &i, sizeof(i), 0, count_finished, &tally);
 	}
 	for (int i = 0; i < n; i++) {
 		assert_int_equal(sem_wait(&tally.ended), 0);
@@ -530,6 +530,37 @@ TEST(a_job_that_blocks_after_progress_times_out)
 	assert_int_equal(run_jobs(stalling_job, INSPECT_THREADS_MAX + 1), 0);
 }
 
+static atomic_bool long_jobs_may_end;
+
+static void long_job(void *data, const atomic_bool *expired)
+{
+	const struct timespec pause = {.tv_nsec = 1000000};
+
+	(void)data;
+	while (!atomic_load(&long_jobs_may_end)) {
+		inspect_note_progress(expired);
+		(void)nanosleep(&pause, NULL);
+	}
+}
+
+TEST(the_long_jobs_of_one_user_do_not_hold_up_another_user)
+{
+	enum { JOBS = 2 * INSPECT_THREADS_MAX, OTHER_UID = 1 };
+	struct tally tally = {0};
+
+	assert_int_equal(sem_init(&tally.ended, 0, 0), 0);
+	for (int i = 0; i < JOBS; i++) {
+		inspect_start(long_job, &i, sizeof(i), OTHER_UID,
+			      count_finished, &tally);
+	}
+	(void)run_jobs(quick_job, 1); /* It would hang. */
+	atomic_store(&long_jobs_may_end, true);
+	for (int i = 0; i < JOBS; i++) {
+		assert_int_equal(sem_wait(&tally.ended), 0);
+	}
+	assert_int_equal(sem_destroy(&tally.ended), 0);
+}
+
 TEST(blocked_jobs_time_out_and_the_pool_recovers)
 {
 	enum { JOBS = 2 * INSPECT_THREADS_MAX };
@@ -541,7 +572,7 @@ TEST(blocked_jobs_time_out_and_the_pool_recovers)
 	assert_false(inspect_wait(blocking_job, &value, sizeof(value)));
 	assert_int_equal(value, 0);
 	for (unsigned i = 0; i < JOBS; i++) {
-		inspect_start(blocking_job, &value, sizeof(value),
+		inspect_start(blocking_job, &value, sizeof(value), 0,
 			      expect_timeout, NULL);
 	}
 	for (unsigned i = 0; i < JOBS; i++) {

@@ -25,8 +25,10 @@ static bool awaits_first_read(const struct file *file)
 }
 
 /* Moves the view from its file to the list *dropped, for put_all(). */
-static void drop(struct read_view *view, struct read_view **dropped)
+static void drop(struct files *files, struct read_view *view,
+		 struct read_view **dropped) REQUIRES(files->lock)
 {
+	files->stat_views_n--;
 	LL_DELETE2(view->stat.file->stat_views, view, stat.next);
 	LL_PREPEND2(*dropped, view, stat.next);
 	view->stat.file = NULL;
@@ -53,8 +55,10 @@ struct read_view *stat_size_begin(struct files *files, uint64_t ino)
 }
 
 /* Adds the view, and drops the one that it supersedes, or else the oldest. */
-static void add(struct read_view *view, struct read_view **dropped)
+static void add(struct files *files, struct read_view *view,
+		struct read_view **dropped) REQUIRES(files->lock)
 {
+	const bool is_crowded = ++files->stat_views_n > STAT_VIEWS_MAX;
 	struct file *file = view->stat.file;
 	struct read_view *old;
 	unsigned n = 0;
@@ -62,9 +66,10 @@ static void add(struct read_view *view, struct read_view **dropped)
 	LL_FOREACH2(file->stat_views, old, stat.next)
 	{
 		if (++n == VIEWS_PER_FILE_MAX ||
+		    (is_crowded && old->stat.next == NULL) ||
 		    (old->stat.tid == view->stat.tid &&
 		     old->stat.size == view->stat.size)) {
-			drop(old, dropped);
+			drop(files, old, dropped);
 			break;
 		}
 	}
@@ -88,7 +93,7 @@ void stat_size_end(struct files *files, uint64_t ino, struct read_view *view,
 						.tid = tid,
 						.id = files->next_id++};
 		dropped = NULL;
-		add(view, &dropped);
+		add(files, view, &dropped);
 	}
 	mutex_unlock(&files->lock);
 	put_all(files, dropped);
@@ -203,7 +208,7 @@ void stat_size_close(struct files *files, struct handle *handle)
 	file = file_real(handle->file);
 	if (file->stat_views != NULL && !awaits_first_read(file)) {
 		while (file->stat_views != NULL) {
-			drop(file->stat_views, &dropped);
+			drop(files, file->stat_views, &dropped);
 		}
 	}
 	mutex_unlock(&files->lock);
@@ -222,7 +227,7 @@ void stat_size_expire(struct files *files, uint64_t age_ms)
 			break; /* The oldest come first. */
 		}
 		if (view->stat.file != NULL) {
-			drop(view, &dropped);
+			drop(files, view, &dropped);
 		}
 	}
 	mutex_unlock(&files->lock);

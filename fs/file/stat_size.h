@@ -20,6 +20,9 @@
 
 #include "fs/file/handle.h"
 
+/* Beyond this many views, a file gets another only in place of its oldest. */
+enum { STAT_VIEWS_MAX = 4096 };
+
 /*
  * Returns the view from which a GETATTR of `ino`, which is no alias, is to be
  * answered, or NULL if any will do. Owns: stat_size_end().

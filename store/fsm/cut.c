@@ -19,7 +19,8 @@
  * value, so two such writers replace each other's.
  *
  * Each byte that stays is copied. So the CUTs of one entry keep at most
- * COMMAND_KEEP_MAX bytes, and beyond that fail with -EBUSY.
+ * COMMAND_KEEP_MAX bytes, and beyond that fail with -EBUSY. With DISK_FULL, the
+ * limit is one block, because the copies would use up the disk's reserve.
  */
 #include <errno.h>
 #include <sys/param.h>
@@ -50,7 +51,9 @@ static int keep(struct delta *delta, const struct command *cmd,
 	uint64_t *kept = &delta->kept_bytes[delta->see_orphans];
 	int rv;
 
-	if (head + tail > COMMAND_KEEP_MAX - *kept) {
+	if (head + tail > COMMAND_KEEP_MAX - *kept ||
+	    (head + tail > BLOCK_SIZE &&
+	     (cmd->flags & COMMAND_DISK_FULL) != 0)) {
 		return refuse(out, -EBUSY);
 	}
 	rv = tree_check_size(delta, inode->attr.size,

@@ -178,6 +178,24 @@ TEST(a_cut_keeps_at_most_16_mib, FIXTURE)
 	assert_int_equal(fixture_getattr(f, ino).size, 4 + COMMAND_KEEP_MAX);
 }
 
+TEST(a_cut_on_a_full_disk_keeps_at_most_a_block, FIXTURE)
+{
+	const struct command cut = with(open_now(f), COMMAND_DISK_FULL, "");
+
+	assert_int_equal(fixture_resize(f, ino, 3 + BLOCK_SIZE), 0);
+	assert_int_equal(fixture_run(f, cut), 0);
+	assert_int_equal(fixture_getattr(f, ino).size, BLOCK_SIZE);
+}
+
+TEST(a_cut_on_a_full_disk_copies_no_more_but_can_empty_the_file, FIXTURE)
+{
+	const struct command cut = with(open_now(f), COMMAND_DISK_FULL, "");
+
+	assert_int_equal(fixture_resize(f, ino, 4 + BLOCK_SIZE), 0);
+	assert_int_equal(fixture_run(f, cut), -EBUSY);
+	leaves(f, with(open_now(f), COMMAND_DISK_FULL, ""), "");
+}
+
 TEST(the_cuts_of_one_entry_share_that_limit, FIXTURE)
 {
 	struct command cuts[2] = {open_now(f)};

@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <unistd.h>
 
 #include <huffleraft.h>
@@ -27,6 +28,7 @@ enum { NODES = 5, READY_MS = 20000 };
 
 static struct huffle_node *nodes[NODES];
 static char addresses[NODES][32];
+static char token[32]; /* The secret that all members share. */
 
 static void must(const char *what, int rv)
 {
@@ -53,6 +55,8 @@ static void open_node(int i, const char *directory, bool logs)
 		.data_dir = data_dir,
 		.name = name,
 		.listen = addresses[i],
+		.token = token,
+		.token_len = sizeof(token),
 		.bootstrap = i == 0, /* The first node creates the cluster. */
 		.log_fd = logs ? STDERR_FILENO : 0,
 		.log_level = HUFFLE_LOG_DEBUG,
@@ -180,6 +184,7 @@ int main(int argc, char **argv)
 		       (argv[1][0] != '-' && (argc == 2 || argc == 2 + NODES)));
 	directory = argc > 1 ? argv[1] : mkdtemp(temporary);
 	expect("cannot create a temporary directory", directory != NULL);
+	expect("cannot make a token", getentropy(token, sizeof(token)) == 0);
 	for (i = 0; i < NODES; i++) {
 		(void)snprintf(addresses[i], sizeof(addresses[i]),
 			       "127.0.0.1:%.5s",

@@ -89,10 +89,10 @@ struct transaction_step {
 	/* The permissions of a put's new file. In an edit, with the type. */
 	uint32_t mode;
 	/* For TRANSACTION_PUT. */
-	uint64_t ttl_ms;       /* 0 keeps the file's TTL, if it has one. */
-	bool ephemeral;        /* Binds the file to the command's session. */
-	uint32_t parent_umask; /* Needs CLUSTER_VERSION_PARENT_UMASK, unless 0.
-				*/
+	uint64_t ttl_ms; /* 0 keeps the file's TTL, if it has one. */
+	bool ephemeral;  /* Binds the file to the command's session. */
+	/* Needs CLUSTER_VERSION_PARENT_UMASK, unless it is 0. */
+	uint32_t parent_umask;
 	/* For TRANSACTION_MAKE and TRANSACTION_SETATTR. */
 	uint32_t uid;
 	uint32_t gid;

@@ -35,6 +35,10 @@ check "no node logs without -v" not grep -E ' (info|debug) ' "$WORK/captured"
 check "the example runs with -v" run_it -v
 cp "$OUTPUT" "$WORK/captured"
 check "-v shows the steps of Raft" grep ' debug entry-committed ' "$WORK/captured"
+check "the example runs in a sandbox without netlink" \
+	limit python3 "$(dirname "$0")/../lib/without_netlink.py" "$FIVE_NODES" \
+	"$(mktemp -d "$WORK/data-XXXXXX")" "$FIRST" "$((FIRST + 1))" "$((FIRST + 2))" \
+	"$((FIRST + 3))" "$((FIRST + 4))"
 check "an unknown option is refused" exits_with 1 usage "$FIVE_NODES" -x
 
 finish

@@ -651,6 +651,31 @@ TEST(a_full_leader_refuses_commands_that_need_space, PROPOSE_FIXTURE)
 	propose_close(&f->propose);
 }
 
+TEST(a_full_leader_marks_its_own_and_forwarded_cuts, PROPOSE_FIXTURE)
+{
+	struct tracked_proposal a[2];
+
+	thread_become_loop();
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 1);
+	propose_fixture_add(f, &a[0], COMMAND_CUT, 1000);
+	propose_flush(&f->propose, 42);
+	propose_set_target(&f->propose, PROPOSE_LOCAL, 3, 1, 0);
+	propose_flush(&f->propose, 42);
+	assert_int_equal(propose_fixture_command(f, 0, 0).flags, 0);
+	propose_set_disk_full(&f->propose, true);
+	propose_fixture_add(f, &a[1], COMMAND_CUT, 1000);
+	propose_flush(&f->propose, 42);
+	assert_int_equal(propose_forwarded(&f->propose, PEER, f->sent[0],
+					   f->sent_len[0]),
+			 0);
+	propose_flush(&f->propose, 42);
+	assert_int_equal(propose_fixture_command(f, 1, 0).flags,
+			 COMMAND_DISK_FULL);
+	assert_int_equal(propose_fixture_command(f, 2, 0).flags,
+			 COMMAND_DISK_FULL);
+	propose_close(&f->propose);
+}
+
 /* The first leader may have appended the command. */
 TEST(a_resent_command_that_is_refused_has_an_unknown_outcome, PROPOSE_FIXTURE)
 {

@@ -17,8 +17,8 @@ struct writer {
 	struct sim_event event;
 	struct proposal proposal;
 	struct machine *machine;
-	bool is_open; /* `proposal` is a CUT that waits for its turn. */
-	bool is_busy;
+	bool is_open;    /* `proposal` is a CUT that waits for its turn. */
+	bool is_busy;    /* Its event or its proposal is pending. */
 	uint64_t number; /* The data. */
 	uint64_t seen[SEEN_MAX];
 	size_t seen_n;
@@ -61,6 +61,7 @@ static void step(struct sim_event *event);
 
 static void think(struct writer *w)
 {
+	w->is_busy = true;
 	sim_schedule(&w->event, 1 + sim_random_below(s.think_max_us), step,
 		     NULL);
 }
@@ -130,7 +131,6 @@ static void proposed_cb(struct proposal *p, int status,
 	if (status == 0 && result->code == 0 && machine_is_up(w->machine)) {
 		note_done(w, result);
 	}
-	w->is_busy = false;
 	think(w);
 }
 
@@ -199,6 +199,7 @@ static void step(struct sim_event *event)
 	const bool was_open = w->is_open;
 	struct sim_host *before;
 
+	w->is_busy = false;
 	if (s.is_old) {
 		raise_version();
 	}

@@ -7,7 +7,6 @@
 #include "cluster/api/handle_i.h"
 #include "cluster/api/host.h"
 #include "store/base/check.h"
-#include "store/format/version.h"
 
 int call_start_worker(struct huffle_node *h)
 {
@@ -79,9 +78,6 @@ static void run_call(struct work *work)
 	struct call *call = CONTAINER_OF(work, struct call, work);
 
 	host_mark_worker();
-	if (call->status == 0 && !call_is_supported(call)) {
-		call->status = -EOPNOTSUPP;
-	}
 	call->run(call, call->status);
 }
 
@@ -117,17 +113,11 @@ int call_begin_read(struct huffle_node *h, struct call *call)
 	return rv;
 }
 
-bool call_is_supported(const struct call *call)
-{
-	return store_cluster_version(call->h->store) >= call->min_version;
-}
-
 void call_propose(struct call *call, struct proposal *p,
 		  const struct command *command, proposal_cb cb)
 {
 	*p = (struct proposal){.command = *command, .cb = cb};
-	p->command.has_caller =
-		store_cluster_version(call->h->store) >= CLUSTER_VERSION_EVENTS;
+	p->command.has_caller = true;
 	node_propose(call->h->node, p);
 }
 

@@ -23,12 +23,8 @@
 
 /* The first member of each kind of call, which is one allocation. */
 struct call {
-	/*
-	 * `status` is 0, the read barrier's error, or -EOPNOTSUPP if the
-	 * cluster version is below `min_version`.
-	 */
+	/* `status` is 0, or the read barrier's error. */
 	void (*run)(struct call *call, int status);
-	unsigned min_version;
 	void *ctx; /* For the caller's callback. */
 
 	/* Set by the functions below. */
@@ -58,9 +54,6 @@ void call_barrier(struct call *call);
 
 /* Calls call_begin() and, if that succeeds, call_barrier() and call_sent(). */
 int call_begin_read(struct huffle_node *h, struct call *call);
-
-/* Returns whether this node knows the cluster to have call->min_version. */
-bool call_is_supported(const struct call *call);
 
 /* Proposes `command` on behalf of root. `p` belongs to the call. */
 void call_propose(struct call *call, struct proposal *p,

@@ -14,7 +14,6 @@
 #include "cluster/api/key_path.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
-#include "store/format/version.h"
 
 struct list_call {
 	struct call call;
@@ -45,10 +44,8 @@ static int add_entry(struct store *store, const struct store_view *view,
 	check_grow((void **)&page->entries, page->n, &page->size,
 		   sizeof(*entry));
 	entry = &page->entries[page->n++];
-	*entry = (struct huffle_entry){.type = key_path_type(inode.mode)};
-	if (store_cluster_version(store) >= CLUSTER_VERSION_EVENTS) {
-		entry->revision = inode.revision;
-	}
+	*entry = (struct huffle_entry){.type = key_path_type(inode.mode),
+				       .revision = inode.revision};
 	memcpy(entry->name, dirent->name, dirent->name_len);
 	return 0;
 }

@@ -15,7 +15,6 @@
 #include "cluster/api/key_path.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
-#include "store/format/version.h"
 
 struct value {
 	void *bytes; /* Followed by a NUL byte. */
@@ -103,7 +102,6 @@ static int start_get(struct huffle_node *h, const char *key, huffle_get_cb cb,
 	get = check_calloc(1, sizeof(*get) + key_size);
 	get->call = (struct call){
 		.run = run_get,
-		.min_version = rev_cb != NULL ? CLUSTER_VERSION_EVENTS : 0,
 		.ctx = ctx,
 	};
 	get->cb = cb;
@@ -202,7 +200,6 @@ int huffle_revision_async(struct huffle_node *node, huffle_revision_cb cb,
 
 	r->call = (struct call){
 		.run = run_revision,
-		.min_version = CLUSTER_VERSION_EVENTS,
 		.ctx = ctx,
 	};
 	r->cb = cb;

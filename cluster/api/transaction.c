@@ -17,7 +17,6 @@
 #include "cluster/api/sized.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
-#include "store/format/version.h"
 
 _Static_assert((int)HUFFLE_STEPS_MAX == (int)TRANSACTION_STEPS_MAX,
 	       "the limits must agree");
@@ -112,9 +111,9 @@ static void done_cb(struct proposal *p, int status,
 	}
 }
 
-static void propose(struct call *call, int status)
+static void propose(struct txn_call *t)
 {
-	struct txn_call *t = CONTAINER_OF(call, struct txn_call, call);
+	struct call *call = &t->call;
 	const struct command command = {
 		.type = COMMAND_TRANSACTION,
 		.uid = call->h->keys.uid,
@@ -123,11 +122,7 @@ static void propose(struct call *call, int status)
 		.data_len = (uint32_t)t->len,
 	};
 
-	if (status != 0) {
-		complete(t, call_write_error(call, status), 0);
-	} else {
-		call_propose(call, &t->proposal, &command, done_cb);
-	}
+	call_propose(call, &t->proposal, &command, done_cb);
 }
 
 int huffle_txn_async_sized(size_t step_size, struct huffle_node *node,
@@ -143,11 +138,7 @@ int huffle_txn_async_sized(size_t step_size, struct huffle_node *node,
 		return rv;
 	}
 	t = check_calloc(1, sizeof(*t) + len);
-	t->call = (struct call){
-		.run = propose,
-		.min_version = CLUSTER_VERSION_TRANSACTIONS,
-		.ctx = ctx,
-	};
+	t->call = (struct call){.ctx = ctx};
 	t->cb = cb;
 	t->len = len;
 	memcpy(t->data, data, len);
@@ -156,11 +147,7 @@ int huffle_txn_async_sized(size_t step_size, struct huffle_node *node,
 	if (rv != 0) {
 		return rv;
 	}
-	if (call_is_supported(&t->call)) {
-		propose(&t->call, 0);
-	} else {
-		call_barrier(&t->call);
-	}
+	propose(t);
 	call_sent(node);
 	return 0;
 }

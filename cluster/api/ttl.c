@@ -13,7 +13,6 @@
 #include "cluster/api/key_path.h"
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
-#include "store/format/version.h"
 
 struct ttl_call {
 	struct call call;
@@ -67,7 +66,6 @@ int huffle_set_ttl_async(struct huffle_node *node, const char *key,
 	t = check_calloc(1, sizeof(*t) + key_size);
 	t->call = (struct call){
 		.run = look_up_and_propose,
-		.min_version = CLUSTER_VERSION_EXPIRY,
 		.ctx = ctx,
 	};
 	t->cb = cb;

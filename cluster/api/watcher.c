@@ -25,7 +25,6 @@
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
 #include "store/format/event_line.h"
-#include "store/format/version.h"
 
 _Static_assert((int)EVENT_PATH_MAX == (int)HUFFLE_KEY_MAX,
 	       "the path of an event must fit a key");
@@ -117,7 +116,6 @@ int huffle_watch_async(struct huffle_node *node, const char *key, uint64_t from,
 	c = check_calloc(1, sizeof(*c) + key_size);
 	c->call = (struct call){
 		.run = run_watch,
-		.min_version = CLUSTER_VERSION_EVENTS,
 		.ctx = ctx,
 	};
 	c->cb = cb;

@@ -30,7 +30,6 @@
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
 #include "store/format/transaction.h"
-#include "store/format/version.h"
 
 /* Bounds the retries when parent directories keep being removed. */
 enum { ATTEMPTS_MAX = 16 };
@@ -210,8 +209,6 @@ static bool propose_put(struct write_call *w)
 	size_t len;
 
 	if (w->type != COMMAND_CREATE ||
-	    store_cluster_version(w->call.h->store) <
-		    CLUSTER_VERSION_TRANSACTIONS ||
 	    transaction_encode(&step, 1, &w->transaction, &len, &err) != 0) {
 		return false;
 	}

@@ -59,7 +59,7 @@ struct session_config {
 void session_init(struct session *session,
 		  const struct session_config *config) ON_LOOP;
 
-/* Opens the session as soon as this node can propose. */
+/* Opens the session as soon as this node can propose. May be repeated. */
 void session_start(struct session *session) ON_LOOP;
 
 /* Opens a new session after the old one has expired. */

@@ -67,7 +67,6 @@ struct membership_request;
  *   -ETIMEDOUT  the outcome is unknown
  *   -EINTR      the request was cancelled
  *   -EHOSTDOWN  a member that is needed is not connected to the leader
- *   -EOPNOTSUPP the cluster version is too low for learners
  *   -EPROTONOSUPPORT  the program of a member or of the new node is too old
  *
  * The errors of peers_invite() are also possible.

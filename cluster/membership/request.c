@@ -83,23 +83,6 @@ static bool is_visible(struct membership *m,
 	}
 }
 
-/* A leader of release 0.1.0 answers -EINVAL to operations that it lacks. */
-static int translate_answer(const struct membership *m, uint8_t op, int status)
-{
-	if (status != -EINVAL || cluster_version(m) > CLUSTER_VERSION_FIRST) {
-		return status;
-	}
-	switch (op) {
-	case WIRE_MEMBER_ADD_LEARNER:
-	case WIRE_MEMBER_PROMOTE:
-		return -EOPNOTSUPP;
-	case WIRE_MEMBER_UPGRADE:
-		return -EPROTONOSUPPORT;
-	default:
-		return status;
-	}
-}
-
 /*
  * Success is reported only once the change is visible on this node, or after
  * VISIBLE_WAIT_MS.
@@ -118,8 +101,7 @@ void membership_answered(struct membership *m, uint64_t id, int status)
 		requeue(m, request);
 		request->redirected = true;
 	} else if (status != 0 || is_visible(m, request)) {
-		complete(m, request,
-			 translate_answer(m, request->message.op, status));
+		complete(m, request, status);
 	} else {
 		request->done = true;
 		request->waiting_since_ms = now_ms(m);

@@ -472,20 +472,6 @@ static void begin_auth(struct connection *c) ON_LOOP
 	}
 }
 
-static void answer_hello(struct connection *c) ON_LOOP
-{
-	/* The reply echoes the dialler's purpose. */
-	c->own.purpose = c->purpose;
-	if (c->purpose == WIRE_CLIENT) {
-		/*
-		 * Answer with the oldest version, so that every release can see
-		 * that a cluster exists (membership/bootstrap.h).
-		 */
-		c->own.version = WIRE_VERSION;
-	}
-	send_hello(c);
-}
-
 /* Explains the errors of hello_cb whose usual texts are about files. */
 static const char *describe_refusal(int error)
 {
@@ -523,16 +509,14 @@ static void on_hello(struct connection *c,
 		connection_refuse(c, error, describe_refusal(error));
 		return;
 	}
+	/* Answer first: the HELLO shows that a cluster exists (bootstrap.h). */
 	if (!c->dialled) {
-		answer_hello(c);
+		c->own.purpose = c->purpose;
+		send_hello(c);
 	}
-	if (c->negotiates) {
-		c->expected = WIRE_OFFER;
-		if (c->dialled) {
-			send_offer(c);
-		}
-	} else if (passes(c, handshake_take_no_offer(c))) {
-		begin_auth(c);
+	c->expected = WIRE_OFFER;
+	if (passes(c, handshake_check_mark(c)) && c->dialled) {
+		send_offer(c);
 	}
 }
 
@@ -568,11 +552,6 @@ static void on_auth(struct connection *c, const uint8_t mac[WIRE_MAC]) ON_LOOP
 
 static void on_refused(struct connection *c, uint32_t error) ON_LOOP
 {
-	if (error == EPROTO && c->dialled && c->expected == WIRE_HELLO &&
-	    c->own.version == WIRE_VERSION_NEGOTIATED) {
-		/* Release 0.1.0 refuses the newer HELLO with EPROTO. */
-		(void)passes(c, handshake_take_no_offer(c));
-	}
 	finish(c, error > 0 && error < 4096 ? (int)error : EPROTO, 0);
 }
 

@@ -33,8 +33,7 @@ struct credentials_source {
 struct credentials {
 	/*
 	 * Each secret as it was given, followed by the trimmed form of each
-	 * secret that token_trim() changes. Only the first is used with release
-	 * 0.1.0.
+	 * secret that token_trim() changes.
 	 */
 	struct token tokens[CREDENTIALS_TOKENS_MAX];
 	unsigned n_tokens;

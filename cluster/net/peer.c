@@ -229,9 +229,7 @@ static void send_settings(const struct peers *peers,
 		.settings = peers->config.identity->settings,
 	};
 
-	if (c->newest_version >= CLUSTER_VERSION_SETTINGS) {
-		connection_send(c, &m, NULL);
-	}
+	connection_send(c, &m, NULL);
 }
 
 /* Makes an authenticated connection the peer's connection, or refuses it. */
@@ -486,7 +484,7 @@ static void send_clock(struct connection *c, bool is_answer,
 	};
 
 	/* Send only on an empty queue, or the frame would measure the queue. */
-	if (c != NULL && c->negotiates && !connection_has_unsent(c)) {
+	if (c != NULL && !connection_has_unsent(c)) {
 		connection_send(c, &m, NULL);
 	}
 }

@@ -21,8 +21,8 @@ struct token {
 
 /*
  * Reads the token from `path`. The token is the file's content without a final
- * LF, and must have TOKEN_MIN to TOKEN_MAX bytes. Releases before 0.5.0 know
- * only this untrimmed form, so token_trim() is applied only to a token that
+ * LF, and must have TOKEN_MIN to TOKEN_MAX bytes. An OFFER also lists this
+ * untrimmed form, so token_trim() is applied only to a token that
  * would otherwise be too long.
  *
  * Errors, with `err` filled: those of credential_file_read(); -ENODATA if the

@@ -36,3 +36,12 @@ struct problem *health_add(struct health *h);
 
 /* Waits neither for the cluster nor for the node's event loop. */
 void health_examine_node(const struct node_status *s, struct health *out);
+
+/* On this node, that command would ask for a version that the leader lacks. */
+#define HEALTH_UPGRADE_ADVICE "run huffctl upgrade finish on the leader"
+
+/*
+ * Returns whether the node serves nothing only because an older leader keeps
+ * the cluster below CLUSTER_VERSION_OLDEST.
+ */
+bool health_awaits_upgrade(const struct node_status *status);

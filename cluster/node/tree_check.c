@@ -14,8 +14,7 @@ void tree_check_send(const struct tree_check *check, const struct peer *peer)
 	const struct wire_message m = {.type = WIRE_CHECK,
 				       .check = check->state};
 
-	if (m.check.index != 0 && peer->connection != NULL &&
-	    peer->newest_version >= CLUSTER_VERSION_CHECK) {
+	if (m.check.index != 0 && peer->connection != NULL) {
 		connection_send(peer->connection, &m, NULL);
 	}
 }

@@ -23,7 +23,7 @@
  * the older log, or else the later turn, then withdraws its pre-vote.
  *
  * The turns end with the term, or once every voter's election timeout has
- * passed: nodes of releases before 0.3.0 follow the leader until then.
+ * passed.
  *
  * Only the time of a pre-vote changes, and Raft's safety does not depend on it.
  *

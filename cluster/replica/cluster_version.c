@@ -85,6 +85,7 @@ void cluster_version_update(struct cluster_version *v,
 	struct replica *r = v->replica;
 	const unsigned applied = store_cluster_version(r->store);
 	const unsigned saved = r->datadir->cluster_version;
+	const unsigned wanted = MAX(saved, CLUSTER_VERSION_OLDEST);
 
 	enforce(v, saved);
 	if (applied > saved && !v->save_job.running) {
@@ -93,9 +94,9 @@ void cluster_version_update(struct cluster_version *v,
 		job_start(&v->save_job, r->loop, save_work, save_done);
 	}
 	/* While the log is replayed, this may append a harmless duplicate. */
-	if (saved > applied && view->role == CONSENSUS_LEADER &&
+	if (wanted > applied && view->role == CONSENSUS_LEADER &&
 	    v->raised_term != view->term &&
-	    cluster_version_raise(v, saved) == 0) {
+	    cluster_version_raise(v, wanted) == 0) {
 		v->raised_term = view->term;
 	}
 }

@@ -12,7 +12,8 @@
  * A new cluster takes these steps in reverse: its first node saves the version,
  * and a leader that has saved a higher version than its database holds appends
  * the command ahead of all proposals. No crash can therefore leave a new
- * cluster at an old version.
+ * cluster at an old version. A leader raises a cluster of an old release to
+ * CLUSTER_VERSION_OLDEST in the same way; see replica_may_serve().
  */
 #pragma once
 

@@ -276,6 +276,12 @@ static inline bool replica_is_halted(const struct replica *r)
 	return atomic_load(&r->faulted) || atomic_load(&r->upgrade_required);
 }
 
+/*
+ * Whether the store has reached CLUSTER_VERSION_OLDEST. Until then the node
+ * opens no session, so it submits no proposal, and completes no read barrier.
+ */
+bool replica_may_serve(const struct replica *r) ANY_THREAD;
+
 /* Directs proposals and read barriers to the leader in `view`. */
 void replica_set_leader(struct replica *r,
 			const struct consensus_view *view) ON_LOOP;

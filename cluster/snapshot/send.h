@@ -13,9 +13,6 @@
  *   END                  --------------->  syncs, verifies and installs
  *                        <---------------  ACK end, or ACK corrupt
  *
- * An older receiver gets no OFFER. If it fills its disk, the next snapshot is
- * made to fit half of what it has accepted.
- *
  * If the receiver reports corruption, the sender verifies its own checkpoint.
  * If that is corrupt too, this node must not continue: see corrupt_cb.
  *

@@ -13,10 +13,7 @@
 
 enum { CAUSE_MAX = 1024 };
 
-/*
- * The explanation of an error. Where possible, keep `text` and `remedy` within
- * 61 bytes together, because the huffctl of older releases cuts off the rest.
- */
+/* The explanation of an error. */
 struct cause {
 	const char *text;
 	const char *remedy; /* Or "". */

@@ -83,19 +83,16 @@ static bool add_lock(void *ctx, uint64_t ino, const struct store_lock *lock,
 static int find_paths(struct store *store, struct lock_list *list)
 {
 	char path[PATH_MAX];
-	struct paths paths;
 	int rv = 0;
 
-	paths_init(&paths, store);
 	for (size_t i = 0; rv == 0 && i < list->files_n; i++) {
-		rv = paths_find(&paths, list->files[i].ino, path, sizeof(path));
+		rv = paths_find(store, list->files[i].ino, path, sizeof(path));
 		if (rv == 0) {
 			list->files[i].path = check_strdup(path);
 		} else if (rv == -ENOENT || rv == -ENAMETOOLONG) {
 			rv = 0;
 		}
 	}
-	paths_fini(&paths);
 	return rv;
 }
 

@@ -6,7 +6,6 @@
 
 #include "fs/ops/reply.h"
 #include "store/format/value.h"
-#include "store/format/version.h"
 
 enum { REQUEST_MAX = 64 };
 
@@ -55,28 +54,6 @@ static void configured(struct request *r, int status)
 	reply_written(r, status);
 }
 
-/*
- * Proposes the setting. This runs after a read barrier, so that it sees an
- * upgrade that another member has just finished.
- */
-static void propose(struct request *r, int status)
-{
-	const unsigned version = setting_version(r->proposal.command.count);
-
-	if (status != 0) {
-		request_reply(r, status == -ETIMEDOUT ? -EROFS : status);
-	} else if (store_cluster_version(fs_of(r)->store) < version) {
-		r->reason =
-			version == CLUSTER_VERSION_CONFIGURE
-				? "stored settings need cluster version 6; " UPGRADE_ADVICE
-				: "this setting needs cluster version 7; " UPGRADE_ADVICE;
-		request_reply(r, -EOPNOTSUPP);
-	} else {
-		r->proposal.command.type = COMMAND_CONFIGURE;
-		request_propose(r, configured);
-	}
-}
-
 static void write_setting(fuse_req_t req, uint64_t ino, const char *buf,
 			  size_t size, struct handle *handle)
 {
@@ -103,7 +80,8 @@ static void write_setting(fuse_req_t req, uint64_t ino, const char *buf,
 			"not applied: that is no setting with a valid number; use huffctl config set";
 		request_reply(r, -EINVAL);
 	} else {
-		request_read_barrier(r, propose);
+		r->proposal.command.type = COMMAND_CONFIGURE;
+		request_propose(r, configured);
 	}
 }
 

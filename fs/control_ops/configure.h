@@ -2,7 +2,7 @@
  * The control file .ctl/config. Writing "KEY NUMBER" stores a setting for the
  * whole cluster, and "KEY unset" removes it; see store/format/settings.h.
  *
- * Errors: -EACCES, -EINVAL, -EOPNOTSUPP, and those of a proposal.
+ * Errors: -EACCES, -EINVAL, and those of a proposal.
  * Thread: FUSE workers and the work queue.
  */
 #pragma once

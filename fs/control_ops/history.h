@@ -14,8 +14,8 @@
  * every node as soon as its call has returned.
  *
  * Errors: -ENODATA the tree is not kept, or two trees fit the time. It is not
- * -ENOENT, which would say that a file did not exist then. -EOPNOTSUPP the
- * cluster version is too low. Thread: FUSE workers and the work queue.
+ * -ENOENT, which would say that a file did not exist then.
+ * Thread: FUSE workers and the work queue.
  */
 #pragma once
 

@@ -8,7 +8,6 @@
 
 #include "fs/ops/reply.h"
 #include "store/base/text.h"
-#include "store/format/version.h"
 
 static void write_start(fuse_req_t req, uint64_t ino, const char *buf,
 			size_t size, struct handle *handle)
@@ -27,9 +26,6 @@ static void write_start(fuse_req_t req, uint64_t ino, const char *buf,
 	if ((size != len && size != len - 1) || memcmp(buf, line, size) != 0) {
 		r->reason = "the only valid request is \"start\"";
 		request_reply(r, -EINVAL);
-	} else if (store_cluster_version(fs->store) < CLUSTER_VERSION_CHECK) {
-		r->reason = "a check needs cluster version 5; " UPGRADE_ADVICE;
-		request_reply(r, -EOPNOTSUPP);
 	} else {
 		r->proposal.command.type = COMMAND_CHECK;
 		request_propose(r, reply_written);

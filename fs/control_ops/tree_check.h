@@ -3,7 +3,7 @@
  * tree, and returns when this node has begun. The text shows what each member
  * has reported about the last check that this node began.
  *
- * Errors of a write: -EINVAL, -EOPNOTSUPP, and those of a proposal.
+ * Errors of a write: -EINVAL, and those of a proposal.
  * Thread: FUSE workers and the work queue.
  */
 #pragma once

@@ -12,7 +12,6 @@
 
 #include "fs/request/message.h"
 #include "store/format/event_line.h"
-#include "store/format/version.h"
 
 /* Limits the time for which one READ occupies a thread. */
 enum { REPLY_BYTES_MAX = 32 * 1024 };
@@ -491,10 +490,6 @@ static void open_after_barrier(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
 
-	if (status == 0 &&
-	    store_cluster_version(fs->store) < CLUSTER_VERSION_EVENTS) {
-		status = -EOPNOTSUPP;
-	}
 	if (status == 0) {
 		status = control_ops_of(fs, r->ino)->is_stream
 				 ? open_stream(r)

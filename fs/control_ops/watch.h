@@ -20,7 +20,7 @@
  * A READ of .watch returns whole lines, unless the first one does not fit.
  * A WRITE takes "from REVISION".
  *
- * Errors of OPEN: -EOPNOTSUPP the cluster version is too low; -ENFILE too many
+ * Errors of OPEN: -ENFILE too many
  * streams; -ETIMEDOUT; -ENOTCONN the mount is stopping.
  * Errors of READ: -EAGAIN; -EINTR; -ENOTCONN; those of control_op_read().
  * Errors of WRITE: -EINVAL it is malformed, or follows a READ; -ENOTCONN.

@@ -8,7 +8,6 @@
 #include "fs/control/paths.h"
 #include "store/base/check.h"
 #include "store/format/transaction.h"
-#include "store/format/version.h"
 
 /*
  * Sets r's command to a transaction that compares the inode's revision and then
@@ -22,14 +21,11 @@ static int encode(struct request *r, const struct inode *inode,
 		{.op = TRANSACTION_IF_REVISION, .revision = inode->revision},
 		edit,
 	};
-	struct paths paths;
 	struct err err;
 	size_t size;
 	int rv;
 
-	paths_init(&paths, r->requests->store);
-	rv = paths_find(&paths, inode->ino, path, sizeof(path));
-	paths_fini(&paths);
+	rv = paths_find(r->requests->store, inode->ino, path, sizeof(path));
 	if (rv != 0) {
 		return rv;
 	}
@@ -88,9 +84,6 @@ int swap_build_tail(struct request *r, struct inode inode, uint64_t offset,
 	ssize_t n;
 	int rv;
 
-	if (store_cluster_version(store) < CLUSTER_VERSION_GUARDS) {
-		return -EOPNOTSUPP;
-	}
 	if (len > SWAP_TAIL_MAX) {
 		return -EFBIG;
 	}

@@ -24,7 +24,7 @@ enum {
 };
 
 /*
- * Sets r's command, which needs CLUSTER_VERSION_GUARDS.
+ * Sets r's command.
  * Errors: those of paths_find() and transaction_encode().
  * Owns: the caller frees *data, to which the command points.
  */
@@ -40,8 +40,7 @@ int swap_build_removal(struct request *r, const struct inode *inode,
  * command clears set-ID bits as a write by r->uid does, and is added to
  * r->charge.
  * Further errors: -EFBIG more than SWAP_TAIL_MAX bytes; -ENOBUFS the user's
- * share is used up; -EOPNOTSUPP the cluster version is too low; and those of
- * store_read().
+ * share is used up; and those of store_read().
  */
 int swap_build_tail(struct request *r, struct inode inode, uint64_t offset,
 		    uint8_t **data);

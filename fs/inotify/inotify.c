@@ -24,7 +24,6 @@
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 #include "store/format/reserved.h"
-#include "store/format/version.h"
 
 enum {
 	BATCH_MAX = 256,
@@ -32,7 +31,6 @@ enum {
 	/* The least time between two batches, so that bursts are merged. */
 	BATCH_INTERVAL_MS = 5,
 	BACKLOG_POLL_US = 500,
-	SERVING_POLL_MS = 20,
 };
 
 struct inotify {
@@ -327,31 +325,6 @@ static bool read_batch(struct inotify *inotify)
 	return true;
 }
 
-/*
- * Warns if the cluster version is too low for events. It first waits until the
- * node serves, because a joining node does not know the version before.
- */
-static void warn_if_too_old(struct inotify *inotify)
-{
-	struct requests *requests = inotify->requests;
-	const struct timespec pause = {.tv_nsec = SERVING_POLL_MS * 1000000L};
-	bool serves = false;
-
-	while (!is_stopping(inotify) && store_cluster_version(requests->store) <
-						CLUSTER_VERSION_EVENTS) {
-		if (serves) {
-			logger_event(
-				inotify->replay.logger, LOGGER_WARNING,
-				"inotify-waiting", "reason=\"%s\"",
-				"events begin after huffctl upgrade finish");
-			return;
-		}
-		(void)nanosleep(&pause, NULL);
-		serves = node_state_may_serve(node_state(requests->node)) &&
-			 node_wait_serving(requests->node, 0) == 0;
-	}
-}
-
 static void save_record(struct inotify *inotify) REQUIRES(inotify->lock)
 {
 	struct known *known = &inotify->replay.known;
@@ -374,7 +347,6 @@ static void *inotify_main(void *arg)
 {
 	struct inotify *inotify = arg;
 
-	warn_if_too_old(inotify);
 	while (!is_stopping(inotify)) {
 		const uint64_t before = inotify->revision;
 		const bool has_more = read_batch(inotify);

@@ -26,7 +26,6 @@ int replay_init(struct replay *replay)
 	mutex_init(&replay->lock);
 	mutex_init(&replay->answers.lock);
 	known_init(&replay->known, replay->answers.files);
-	paths_init(&replay->paths, replay->answers.files->store);
 	replay->answers.helper = &replay->helper;
 	replay->answers.known = &replay->known;
 	return helper_open(&replay->helper, CALLS_HELPER_NAME, replay->logger);
@@ -34,7 +33,6 @@ int replay_init(struct replay *replay)
 
 void replay_fini(struct replay *replay)
 {
-	paths_fini(&replay->paths);
 	known_fini(&replay->known);
 	mutex_fini(&replay->answers.lock);
 	mutex_fini(&replay->lock);
@@ -107,7 +105,8 @@ static bool is_obsolete(struct replay *replay, const struct change *change,
 static int find_path(struct replay *replay, uint64_t dir, const char *name)
 {
 	char *path = replay->path;
-	int rv = paths_find(&replay->paths, dir, path + 1, PATH_MAX - 1);
+	int rv = paths_find(replay->answers.files->store, dir, path + 1,
+			    PATH_MAX - 1);
 	size_t len;
 
 	path[0] = '.';

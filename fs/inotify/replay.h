@@ -63,7 +63,6 @@ struct replay {
 	struct helper helper;
 	struct known known;
 	struct answers answers;
-	struct paths paths;
 	char path[PATH_MAX];
 	atomic_bool cancelled;
 

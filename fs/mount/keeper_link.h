@@ -57,8 +57,6 @@ struct keeper_page {
 	 */
 	pthread_mutex_t alive;
 
-	/* Release 0.5.0 neither sets nor reads the rest. */
-
 	/*
 	 * The process that checks a reload (reload.h) stores its ID here. The
 	 * running daemon notes whether that process has used the mount.
@@ -73,15 +71,11 @@ struct keeper_page {
 	uint32_t lacked_quorum; /* The old daemon already had no quorum. */
 	uint32_t is_cut_off;    /* No quorum since a reload that failed. */
 
-	/* Release 0.6.0 neither sets nor reads the rest. */
-
 	/*
 	 * Equals `epoch` for as long as nothing can be mounted inside this
 	 * mount (fs/syscall/nesting.h).
 	 */
 	_Atomic uint64_t unnested_epoch;
-
-	/* Release 0.14.0 neither sets nor reads the rest. */
 
 	int64_t crash_s; /* When a daemon last replaced a crashed one, or 0. */
 };
@@ -109,7 +103,7 @@ enum keeper_message_type {
 	/* From the keeper. */
 	KEEPER_CHANNEL = 9, /* With a channel, unless no mount is kept. */
 	KEEPER_RELOAD = 10,
-	/* From the daemon. The keeper of 0.5.0 ignores these. */
+	/* From the daemon. */
 	/*
 	 * Passes the descriptor of the daemon's log, if any, and its level as
 	 * the text.

@@ -9,7 +9,6 @@
 
 #include "fs/config/parse.h"
 #include "store/base/check.h"
-#include "store/format/version.h"
 #include "store/history/history.h"
 
 #define PREFIX "user.huffleraft."
@@ -44,11 +43,10 @@ static bool is_expiry(enum builtin_xattr xattr)
 	return xattr == BUILTIN_TTL || xattr == BUILTIN_EPHEMERAL;
 }
 
-bool builtin_xattr_always_exists(struct fs *fs, enum builtin_xattr xattr)
+bool builtin_xattr_always_exists(enum builtin_xattr xattr)
 {
-	return (xattr == BUILTIN_REV || xattr == BUILTIN_MOD_BY ||
-		xattr == BUILTIN_FENCE) &&
-	       store_cluster_version(fs->store) >= CLUSTER_VERSION_EVENTS;
+	return xattr == BUILTIN_REV || xattr == BUILTIN_MOD_BY ||
+	       xattr == BUILTIN_FENCE;
 }
 
 /* ---- Reading -------------------------------------------------------- */
@@ -186,7 +184,7 @@ ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 	if (is_expiry(xattr)) {
 		return get_expiry(fs, xattr, ino, out);
 	}
-	if (!builtin_xattr_always_exists(fs, xattr)) {
+	if (!builtin_xattr_always_exists(xattr)) {
 		return -ENODATA;
 	}
 	if (xattr == BUILTIN_FENCE) {
@@ -266,13 +264,6 @@ int builtin_xattr_rewrite(struct request *r, enum builtin_xattr xattr)
 	if (xattr == BUILTIN_NONE) {
 		return 0;
 	}
-	if (store_cluster_version(fs_of(r)->store) < CLUSTER_VERSION_EXPIRY) {
-		return sets && is_expiry(xattr)
-			       ? explain(r, -EOPNOTSUPP,
-					 "not applied: expiring files need "
-					 "cluster version 4; " UPGRADE_ADVICE)
-			       : 0;
-	}
 	if (is_expiry(xattr)) {
 		return rewrite_expiry(r, xattr);
 	}
@@ -325,18 +316,16 @@ int builtin_xattr_status(struct request *r, enum builtin_xattr xattr,
 			 int status)
 {
 	const struct command *c = &r->proposal.command;
-	struct fs *fs = fs_of(r);
 
 	if (c->type == COMMAND_SET_EXPIRY) {
 		return explain(r, status, expiry_reason(r, status));
 	}
-	if (status == -ENODATA && builtin_xattr_always_exists(fs, xattr)) {
+	if (status == -ENODATA && builtin_xattr_always_exists(xattr)) {
 		return explain(r, -EPERM,
 			       "not applied: this attribute is read-only");
 	}
 	if (status == -ENODATA && xattr == BUILTIN_UNKNOWN &&
-	    c->type == COMMAND_SETXATTR &&
-	    store_cluster_version(fs->store) >= CLUSTER_VERSION_EVENTS) {
+	    c->type == COMMAND_SETXATTR) {
 		return explain(
 			r, -EINVAL,
 			"not applied: unknown name; of " PREFIX

@@ -27,11 +27,10 @@ enum builtin_xattr {
 
 enum { BUILTIN_VALUE_MAX = NODE_NAME_MAX + 32 };
 
-/* Classifies a name, without regard to the cluster version. */
 enum builtin_xattr builtin_xattr_find(const char *name);
 
-/* Returns whether every file has the attribute at this cluster version. */
-bool builtin_xattr_always_exists(struct fs *fs, enum builtin_xattr xattr);
+/* Returns whether every file has the attribute. */
+bool builtin_xattr_always_exists(enum builtin_xattr xattr);
 
 /*
  * Computes the attribute's value into `out`, and returns its length. `ino` is
@@ -43,8 +42,7 @@ ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 
 /*
  * Rewrites the request's SETXATTR or REMOVEXATTR to the command that the
- * attribute needs. Errors: -EINVAL (a bad value), -EOPNOTSUPP (the cluster
- * version is too low).
+ * attribute needs. Errors: -EINVAL (a bad value).
  */
 int builtin_xattr_rewrite(struct request *r, enum builtin_xattr xattr);
 

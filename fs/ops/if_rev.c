@@ -9,7 +9,6 @@
 #include "fs/file/deferred.h"
 #include "fs/file/swap.h"
 #include "store/format/transaction.h"
-#include "store/format/version.h"
 
 struct swap_request {
 	struct request base;
@@ -55,11 +54,6 @@ static int check_file(struct request *r, struct inode *inode)
 	struct fs *fs = fs_of(r);
 	int rv;
 
-	if (store_cluster_version(fs->store) < CLUSTER_VERSION_GUARDS) {
-		r->reason = "not applied: compare-and-swap needs cluster "
-			    "version 6; " UPGRADE_ADVICE;
-		return -EOPNOTSUPP;
-	}
 	rv = store_getattr(fs->store, NULL, files_real_ino(&fs->files, r->ino),
 			   inode);
 	if (rv != 0) {

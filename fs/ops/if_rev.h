@@ -27,9 +27,8 @@ bool if_rev_is_name(const char *name);
  * Handles the SETXATTR of such a name.
  *
  * Errors: -ECANCELED another revision, or the file was removed or moved;
- * -EINVAL no number; -EISDIR; -EPERM a set-ID file; -EOPNOTSUPP a control file,
- * or the cluster version is too low; -ENAMETOOLONG the file's path is too long;
- * and those of a WRITE.
+ * -EINVAL no number; -EISDIR; -EPERM a set-ID file; -EOPNOTSUPP a control file;
+ * -ENAMETOOLONG the file's path is too long; and those of a WRITE.
  */
 void if_rev_set(fuse_req_t req, uint64_t ino, const char *name,
 		const char *value, size_t size);

@@ -102,7 +102,7 @@ static void getxattr_start(struct request *r, int status)
 
 	if (status != 0) {
 		reply_bytes(r, NULL, status);
-	} else if (!builtin_xattr_always_exists(fs, builtin) ||
+	} else if (!builtin_xattr_always_exists(builtin) ||
 		   !deferred_resolve(&fs->files, r->ino, scope, r,
 				     getxattr_start)) {
 		r->must_be_current =
@@ -121,8 +121,7 @@ void fs_op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 	struct request *r;
 
 	if (rv == 0 && has_no_xattrs(fs, ino) &&
-	    (ino >= CONTROL_INO_MIN ||
-	     !builtin_xattr_always_exists(fs, builtin))) {
+	    (ino >= CONTROL_INO_MIN || !builtin_xattr_always_exists(builtin))) {
 		rv = -ENODATA;
 	}
 	if (rv != 0) {

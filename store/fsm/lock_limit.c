@@ -198,28 +198,3 @@ int store_lock_weight(struct store *store, uint64_t ino)
 		       ? load_end(&l, lockset_decode_weight(l.bytes, l.len))
 		       : l.fault;
 }
-
-int store_lock_check_reserve(struct store *store, uint64_t ino,
-			     const struct store_lock *want)
-{
-	struct lock_demand demand = {0};
-	struct store_view view;
-	struct lockset set;
-	int rv = store_lock_read(store, ino, &set);
-	const size_t before = lockset_weight(&set);
-
-	demand.file = before + LOCKSET_WAITING_WEIGHT;
-	if (rv == 0 && want->type == LOCK_TYPE_UNLOCK) {
-		(void)lockset_put(&set, want);
-		demand.file = lockset_weight(&set);
-	}
-	lockset_fini(&set);
-	if (rv != 0 || demand.file <= before) {
-		return rv;
-	}
-	view_newest(store, &view);
-	rv = read_total(store, &view, &demand.total);
-	view_newest_close(store, &view);
-	demand.total += demand.file - before;
-	return rv != 0 ? rv : (int)exceeded_limit(demand, true);
-}

@@ -53,6 +53,7 @@ fuzz_wrapped = {
     'node_status',
   ],
   'connection': [
+    'handshake_check_auth',
     'random_bytes',
     'tcp_accept',
     'tcp_close',

@@ -146,7 +146,7 @@ static void use_an_old_version(void)
 {
 	struct store *store = leader->node->replica.store;
 
-	sim_apply_feign_version(store, CLUSTER_VERSION_PAIR_COMMIT - 1);
+	sim_apply_feign_version(store, CLUSTER_VERSION_OLDEST - 1);
 	write_late();
 	sim_apply_feign_version(store, CLUSTER_VERSION_NEWEST);
 }

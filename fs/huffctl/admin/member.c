@@ -24,16 +24,6 @@ static bool is_address(const char *text)
 	return address_is_valid(text) && strpbrk(text, "\\@") == NULL;
 }
 
-static void require_new_daemon(const struct report *report)
-{
-	if (report->cluster_version < 0) {
-		output_die(
-			ERR_EXIT_MISMATCH,
-			"this node runs %s, which cannot do that; restart it with the new version",
-			report->version);
-	}
-}
-
 static const struct report_member *find_member(const struct report *report,
 					       const char *text)
 {
@@ -74,9 +64,6 @@ int member_add(const struct arguments *args)
 			   args->operand);
 	}
 	report = control_load(args->mount);
-	if (args->learner) {
-		require_new_daemon(report);
-	}
 	if (report_find(report, address, &member) == 0) {
 		output_die(ERR_EXIT_FAILURE, "%s is already a %s", address,
 			   member->role);
@@ -142,7 +129,6 @@ int member_promote(const struct arguments *args)
 					      .argument = member->id,
 					      .extra_ms = CATCH_UP_MS};
 
-	require_new_daemon(report);
 	control_do(args->mount, &change);
 	(void)printf("%s is now a voter\n", report_label(member));
 	return 0;
@@ -186,7 +172,6 @@ int member_finish_upgrade(const struct arguments *args)
 					      .argument = "finish",
 					      .subject = "the cluster"};
 
-	require_new_daemon(control_load(args->mount));
 	control_do(args->mount, &change);
 	(void)printf("the cluster is at version %" PRId64 "\n",
 		     control_load(args->mount)->cluster_version);

@@ -59,9 +59,7 @@ static pid_t find_keeper(const struct arguments *args)
 		return find_witness_keeper(&node);
 	}
 	output_check(rv, &err);
-	rv = control_text(mount, ".ctl/keeper", text, &err);
-	/* Older releases lack the file. */
-	output_check(rv == -ENOENT ? 0 : rv, &err);
+	output_check(control_text(mount, ".ctl/keeper", text, &err), &err);
 	keeper = (pid_t)strtol(text, NULL, 10);
 	if (keeper == 0) {
 		output_die(

@@ -19,6 +19,7 @@
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
 #include "store/format/transaction.h"
+#include "store/format/version.h"
 
 /*
  * The daemon itself ends a change that makes no progress. This extra time,
@@ -169,6 +170,13 @@ int control_report(const char *mount, struct report *out, json_t **json,
 				 mount);
 	}
 	report_parse(combined, out);
+	if (out->newest_version < CLUSTER_VERSION_OLDEST) {
+		json_decref(combined);
+		return FAIL_WITH(
+			-EPROTO, err, ERR_EXIT_MISMATCH,
+			"the daemon of %s runs release %s, which is too old for this huffctl; see the upgrade notes",
+			mount, out->version);
+	}
 	if (json != NULL) {
 		*json = json_incref(combined);
 	}
@@ -569,6 +577,18 @@ int64_t control_cluster_version(const char *mount)
 
 	output_check(version, &err);
 	return version;
+}
+
+int control_check_version(int64_t version, struct err *err)
+{
+	/* At 0 there is no cluster, which the next call reports. */
+	if (version <= 0 || version >= CLUSTER_VERSION_OLDEST) {
+		return 0;
+	}
+	return FAIL_WITH(
+		-EOPNOTSUPP, err, ERR_EXIT_MISMATCH,
+		"not applied: this needs cluster version %d; upgrade all members and run huffctl upgrade finish",
+		CLUSTER_VERSION_OLDEST);
 }
 
 int control_apply(const char *mount, const struct control_change *change,

@@ -33,6 +33,9 @@ int control_settled_report(const char *mount, struct report *out,
 /* Returns the cluster version at the time of the first call, or exits. */
 int64_t control_cluster_version(const char *mount);
 
+/* Refuses a cluster version that only an older daemon serves. */
+int control_check_version(int64_t version, struct err *err);
+
 /* Reads a short control file. */
 int control_text(const char *mount, const char *name, char out[REPORT_FILE_MAX],
 		 struct err *err);
@@ -94,7 +97,7 @@ struct control_change {
 	int64_t extra_ms; /* Added to the usual time limit of a change. */
 	/*
 	 * Adds $SUDO_USER to the transaction, as the "claim" of who asked for
-	 * it. Only for CONTROL_WRITE of .txn, from CLUSTER_VERSION_GUARDS on.
+	 * it. Only for CONTROL_WRITE of .txn.
 	 */
 	bool claims;
 	/*

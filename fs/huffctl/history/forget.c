@@ -25,7 +25,7 @@ int forget_run(const struct arguments *args)
 	int rv;
 
 	past_format(before, name);
-	if (claim != NULL && control_load(args->mount)->history.has_claims) {
+	if (claim != NULL) {
 		(void)snprintf(text, sizeof(text), "%s\t%.*s", name,
 			       EVENT_CLAIM_MAX, claim);
 		change.argument = text;

@@ -5,8 +5,8 @@
 #include <stdint.h>
 
 /*
- * Holds the tree until huffctl exits. Returns false if the node cannot do that,
- * as before release 0.7.0. Call it once.
+ * Holds the tree until huffctl exits. Returns false if the node cannot do that.
+ * Call it once.
  */
 bool hold_begin(const char *mount, uint64_t revision);
 

@@ -4,10 +4,8 @@
  * even if huffctl or the daemon is killed.
  *
  * Each edit has a guard (plan.h, rule 3). The guards of later edits need the
- * numbers of new inodes, which .txn reports. An older cluster knows no guards.
- * There, an edit compares the file's revision instead if it could write through
- * a foreign hard link. In any cluster, an undo's edit compares the revision if
- * it could destroy a later write.
+ * numbers of new inodes, which .txn reports. An undo's edit compares the
+ * file's revision if it could destroy a later write.
  */
 #include "fs/huffctl/plan/apply.h"
 
@@ -31,7 +29,6 @@
 #include "store/base/random.h"
 #include "store/base/text.h"
 #include "store/format/command.h"
-#include "store/format/version.h"
 
 #define UPLOAD_TTL "60s" /* Each write restarts this TTL. */
 
@@ -46,7 +43,6 @@ struct applier {
 	struct plan *plan;
 	struct values values;
 	struct err *err;
-	bool has_guards;
 	uint64_t done;     /* The number of edits applied. */
 	uint64_t *inodes;  /* By plan_edit.new_inode; 0 until it is known. */
 	uint64_t inodes_n; /* The number of inodes created so far. */
@@ -69,8 +65,8 @@ static int commit(const struct applier *a, const char *text,
 		.file = ".txn",
 		.argument = text,
 		.subject = ".txn",
-		.claims = a->has_guards,
-		.out = a->has_guards ? first_ino : NULL,
+		.claims = true,
+		.out = first_ino,
 		.out_size = sizeof(*first_ino),
 	};
 
@@ -96,14 +92,7 @@ static int check_upload(const struct applier *a, int fd)
 	if (fstat(fd, &st) != 0) {
 		return -errno;
 	}
-	if (a->has_guards) {
-		return st.st_ino == a->large_ino ? 0 : -ENOENT;
-	}
-	if (st.st_mode != (S_IFREG | 0600) || st.st_nlink != 1 ||
-	    st.st_uid != geteuid()) {
-		return -ENOENT;
-	}
-	return 0;
+	return st.st_ino == a->large_ino ? 0 : -ENOENT;
 }
 
 static int write_piece(const void *ctx, struct err *err)
@@ -182,13 +171,12 @@ static size_t size_of(const struct applier *a, const struct plan_edit *edit)
 }
 
 /* Returns the size of the edit's comparison, or 0 if it needs none. */
-static size_t comparison_size(const struct applier *a,
-			      const struct plan_edit *edit)
+static size_t comparison_size(const struct plan_edit *edit)
 {
 	const struct transaction_step step = {.op = TRANSACTION_IF_REVISION,
 					      .path_len = edit->step.path_len};
 
-	if (!edit->compares || (a->has_guards && edit->step.revision == 0)) {
+	if (edit->step.revision == 0) {
 		return 0;
 	}
 	return transaction_step_size(&step);
@@ -210,10 +198,6 @@ static int fill_transaction(struct applier *a)
 	bool has_large = false;
 	size_t bytes = 0;
 	size_t steps = 0;
-	/* Without guards, half of the steps are left for comparisons. */
-	const size_t steps_max = a->has_guards || plan_is_atomic(a->plan)
-					 ? TRANSACTION_STEPS_MAX
-					 : TRANSACTION_STEPS_MAX / 2;
 
 	for (a->n = 0; a->done + a->n < a->plan->totals.edits; a->n++) {
 		off_t at = ftello(a->plan->edits);
@@ -231,11 +215,11 @@ static int fill_transaction(struct applier *a)
 		}
 		bytes += size_of(a, &edit);
 		steps++;
-		if (a->has_guards && comparison_size(a, &edit) > 0) {
-			bytes += comparison_size(a, &edit);
+		if (comparison_size(&edit) > 0) {
+			bytes += comparison_size(&edit);
 			steps++;
 		}
-		is_full = steps > steps_max ||
+		is_full = steps > TRANSACTION_STEPS_MAX ||
 			  (bytes > COMMAND_DATA_MAX && a->n > 0);
 		must_wait = (edit.is_upload && group_n > 0) ||
 			    (has_large && edit.step.op == TRANSACTION_LINK);
@@ -299,7 +283,7 @@ static void put_comparisons(const struct applier *a, FILE *f)
 	}
 	for (size_t i = 0; i < a->n; i++) {
 		const struct plan_edit *edit = &a->edits[i];
-		const size_t size = comparison_size(a, edit);
+		const size_t size = comparison_size(edit);
 		/*
 		 * A parent that this transaction creates has no entries yet, so
 		 * there is nothing to compare.
@@ -349,9 +333,7 @@ static int put_edit(struct applier *a, const struct plan_edit *edit, FILE *f)
 		put_base64(f, "name", edit->text + step->path_len,
 			   step->name_len);
 	}
-	if (a->has_guards) {
-		put_guard(a, f, &step->guard);
-	}
+	put_guard(a, f, &step->guard);
 	if (edit->is_upload) {
 		(void)fprintf(f, ",\"value\":\"%s\"", a->temporary);
 	} else if (transaction_has(step, TRANSACTION_HAS_VALUE)) {
@@ -421,7 +403,7 @@ static int commit_edits(struct applier *a)
 		const struct plan_edit *edit = &a->edits[i];
 
 		if (edit->new_inode != 0 && !edit->is_upload) {
-			CHECK(ino != 0 || !a->has_guards);
+			CHECK(ino != 0);
 			a->inodes[edit->new_inode] = ino++;
 		}
 		a->inodes_n = MAX(a->inodes_n, edit->new_inode);
@@ -480,18 +462,10 @@ int apply_plan(const char *mount, struct plan *plan, struct applied *applied,
 	struct applier *a;
 	int rv;
 
-	/* Refuse here: an older daemon would only report an unknown key. */
-	if (plan->cluster_version < CLUSTER_VERSION_EDITS) {
-		return FAIL_WITH(
-			-EOPNOTSUPP, err, ERR_EXIT_MISMATCH,
-			"import needs cluster version 5; upgrade all members "
-			"and run huffctl upgrade finish");
-	}
 	a = check_calloc(1, sizeof(*a));
 	a->mount = mount;
 	a->plan = plan;
 	a->err = err;
-	a->has_guards = plan->cluster_version >= CLUSTER_VERSION_GUARDS;
 	a->inodes =
 		check_calloc(plan->totals.new_inodes + 1, sizeof(*a->inodes));
 	rv = values_open(&a->values, mount, plan, err);

@@ -12,7 +12,6 @@
 #include "fs/huffctl/plan/probe.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
-#include "store/format/version.h"
 
 /* ---- The cluster's limits --------------------------------------------- */
 
@@ -44,8 +43,7 @@ int checks_read_limits(struct planner *p)
 		.bytes = limit_of(report, SETTING_QUOTA_BYTES),
 		.inodes = limit_of(report, SETTING_MAX_INODES),
 	};
-	p->plan.cluster_version = (unsigned)MAX(report->cluster_version, 0);
-	return 0;
+	return control_check_version(report->cluster_version, &p->err);
 }
 
 static const json_t *status_of(const struct planner *p, const char *key)
@@ -73,12 +71,9 @@ static int64_t history_room(const struct planner *p)
 
 		return (int64_t)(size_of(undo) - MIN(size_of(undo), displaced));
 	}
-	if (p->plan.cluster_version < CLUSTER_VERSION_HISTORY) {
-		return -1;
-	}
 	/*
-	 * In 0.5.0 and just after a start, the status lacks the fields used
-	 * above. Check instead whether .rev has the current tree.
+	 * Just after a start, the status lacks the fields used above. Check
+	 * instead whether .rev has the current tree.
 	 */
 	rv = control_revision(p->args->mount);
 	(void)snprintf(tree, sizeof(tree), ".rev/%" PRId64, rv);
@@ -134,11 +129,8 @@ static void check_history(struct planner *p)
 	} else if (totals->unrestorable.n > 0) {
 		(void)snprintf(
 			why, ERR_TEXT_MAX,
-			"files above %s cannot be restored, and it destroys %" PRIu64
+			"files above --max-value-bytes cannot be restored, and it destroys %" PRIu64
 			", such as \"%s\"",
-			p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES
-				? "16 MiB"
-				: "--max-value-bytes",
 			totals->unrestorable.n, totals->unrestorable.example);
 	} else if (totals->history_bytes > (uint64_t)room) {
 		(void)snprintf(why, ERR_TEXT_MAX,
@@ -285,8 +277,7 @@ static int check_locks(struct planner *p)
 	json_t *json;
 	int rv;
 
-	if (p->args->force || p->plan.totals.edits == 0 ||
-	    p->plan.cluster_version < CLUSTER_VERSION_EDITS) {
+	if (p->args->force || p->plan.totals.edits == 0) {
 		return 0;
 	}
 	rv = control_locks(p->args->mount, &json, &p->err);

@@ -16,7 +16,6 @@
 #include "fs/huffctl/plan/planner.h"
 #include "store/base/check.h"
 #include "store/format/history.h"
-#include "store/format/version.h"
 
 /* When the removals happen. */
 enum strategy {
@@ -93,10 +92,7 @@ static void release_contents(struct order *o, const struct old_file *old,
 	const struct planner *p = o->planner;
 
 	release_bytes(o, old->size);
-	if (S_ISREG(old->attr.mode) &&
-	    (old->size > p->limits.file_bytes ||
-	     (old->size > HISTORY_FILE_BYTES_MAX &&
-	      p->plan.cluster_version < CLUSTER_VERSION_REMOVED_FILES))) {
+	if (S_ISREG(old->attr.mode) && old->size > p->limits.file_bytes) {
 		plan_note_file(&o->totals->unrestorable, path);
 	}
 }
@@ -128,18 +124,7 @@ static int check_step(struct planner *p, const struct plan_edit *edit)
 	if (rv != 0) {
 		return spool_explain(rv, &p->err);
 	}
-	rv = transaction_check_step(&step, &p->err);
-	if (rv == 0 &&
-	    transaction_step_version(&step) >
-		    MAX(p->plan.cluster_version, CLUSTER_VERSION_EDITS)) {
-		transaction_explain(
-			&step,
-			"more than 64 levels need cluster version 6; "
-			"upgrade all members and run huffctl upgrade finish",
-			&p->err);
-		return -EOPNOTSUPP;
-	}
-	return rv;
+	return transaction_check_step(&step, &p->err);
 }
 
 /* Returns an edit of `path`, with a guard that expects `parent` and `ino`. */
@@ -186,7 +171,6 @@ static void guard_file(struct order *o, struct plan_edit *edit,
 	 */
 	if (old->revision != 0 && !old->is_touched &&
 	    edit->step.guard.at.ino == old->ino) {
-		edit->compares = true;
 		edit->step.revision = old->revision;
 	}
 	old->is_touched = old->is_rechecked = true;
@@ -543,7 +527,6 @@ static void make_in_transaction(struct order *o, struct source_name *name)
 
 	vacate(o, name);
 	edit = edit_at(TRANSACTION_MAKE, name);
-	edit.compares = name->old == NULL;
 	name->ino = add_inode(o, &edit);
 	if (name->file != NULL) {
 		set_attributes(&edit, name->file->attr);

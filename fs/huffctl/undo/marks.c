@@ -542,13 +542,12 @@ static int read_history(struct undo *u, struct survey *s)
 {
 	struct planner *p = u->planner;
 	const uint64_t start = u->request->plan.tree;
-	const char *file = changes_file(&p->report);
 	const time_t start_time = time(NULL);
 	/* The next older change has this revision, unless there is a gap. */
 	uint64_t expected = u->request->last;
 	struct changes changes;
 	struct change *c;
-	int rv = changes_open(&changes, p->args->mount, file, p->args->path);
+	int rv = changes_open(&changes, p->args->mount, p->args->path);
 
 	changes.since.value = (int64_t)start;
 	changes.is_for_undo = true;
@@ -564,7 +563,7 @@ static int read_history(struct undo *u, struct survey *s)
 	}
 	s->unlisted += expected - MIN(expected, start);
 	if (rv != 0 && rv != -ENOMEM) {
-		return control_explain_read(p->args->mount, file, rv,
+		return control_explain_read(p->args->mount, CHANGES_FILE, rv,
 					    start_time, &p->err);
 	}
 	return rv;

@@ -14,7 +14,6 @@
 #include "fs/huffctl/plan/advice.h"
 #include "fs/huffctl/undo/restore.h"
 #include "fs/huffctl/undo/undo_i.h"
-#include "store/format/version.h"
 
 enum { BURSTS_SHOWN = 5 };
 
@@ -225,11 +224,6 @@ int undo_run(const struct arguments *args)
 		parse_node(&r, report, args->node);
 	}
 	parse_range(&r, report);
-	if (report->cluster_version < CLUSTER_VERSION_GUARDS) {
-		output_die(ERR_EXIT_MISMATCH,
-			   "undo needs cluster version 6; upgrade all members "
-			   "and run huffctl upgrade finish");
-	}
 	restore_plan(&r.plan, &plan);
 	(void)snprintf(heading, sizeof(heading), "Undoing %s",
 		       args->second_operand);

@@ -3,8 +3,7 @@
 # Tests how a reload is requested, checked and refused, what happens if the new
 # program then fails, and the restart that systemd asks for.
 #
-# Usage: reload_checks.sh [released RELEASE]       only: a release is left alone
-#        reload_checks.sh nosymfollow RELEASE      only: such a mount is upgraded
+# Usage: reload_checks.sh [nosymfollow RELEASE]     only: such a mount is upgraded
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 . "$(dirname "$0")/../lib/lib.sh"
@@ -25,21 +24,6 @@ is_left_alone() {
 		exits_with 5 "restart it" reload "$NODE_PID" &&
 		in_shell sh 'echo value >"$1/key"' "$MNT" && logged 0 stopping
 }
-
-if [ "${1:-}" = released ]; then
-	select_release "$2"
-	must "the release is built" build_release
-	install_program "$OLD"
-	must "it starts" start_node
-	install_program "$BUILT"
-	check "a reload leaves it alone" is_left_alone
-	check "it stops" stop_node
-	check "the new program starts" start
-	install_program "$OLD"
-	check "it does not reload into the release" exits_with 2 "not reloaded" reload
-	check "it still serves" holds "$MNT/key" value
-	finish
-fi
 
 if [ "${1:-}" = nosymfollow ]; then
 	select_release "$2"

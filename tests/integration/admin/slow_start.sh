@@ -32,10 +32,8 @@ launch_node 1
 must "the node starts" node_serves 1
 check "it settles at its new address" has n1.log address-changed
 check "it takes a write" in_shell sh 'echo value >"$1/key"' "$MNT"
+must "it is killed before it flushes its database" kill_node_of 1
 : >"$SLOWAPPLY"
-finish_upgrade 1 2>/dev/null &
-check "it begins to build the name index" has n1.log name-index-begun
-check "it is killed" kill_node_of 1
 
 launch_node 1
 check "the log reports the slow start" has n1.log "still-starting.*opening"
@@ -57,7 +55,7 @@ rm "$SLOWAPPLY"
 check "the command returns" poll has_ended "$parent"
 check "it succeeds" wait "$parent"
 check "the index is built" has background.log name-index-built
-check "the upgrade is finished" poll has_version 1 "$NEWEST"
+check "the cluster version is raised" poll has_served_version 1
 check "the write is there" holds "$MNT/key" value
 check "the mount is unmounted" limit umount "$MNT"
 check "the daemon stops" has background.log "stopped exit-status=0"

@@ -3,15 +3,13 @@
 # Checks that users who take all they can get are refused, while a daemon with
 # the least memory that it accepts goes on serving root and other users.
 #
-# Usage: user_limits.sh [all | released RELEASE]
+# Usage: user_limits.sh [all]
 #
 # By default one user opens directories. With "all", several users take each
-# resource, and keep all of them at the same time. With "released", a user takes
-# the locks of a cluster that is still at the version of that release.
+# resource, and keep all of them at the same time.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-. "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can change its user"
@@ -68,24 +66,6 @@ serves() {
 	as_user "$1" sh -c 'cd "$0" && ls files >/dev/null && cat .status files/0 &&
 		flock "public/$1" cp files/0 "public/$1"' "$MNT" "$1"
 }
-
-if [ "${1:-}" = released ]; then
-	WAIT_LIMIT=$((3 * WAIT_LIMIT))
-	select_release "$2"
-	NODE_OPTIONS="$NODE_OPTIONS -o allow_other"
-	must "a node starts at an older cluster version" start_released_node
-	must "files are created" prepare
-	check "a user cannot take the reserved locks" take locks ENOLCK 1001
-	check ".error explains it" has_reason 1001 "the cluster has too many locks"
-	check "root is served" serves 0
-	check "the upgrade is finished" finish_upgrade 1
-	check "root is still served" serves 0
-	check "the locks are released" give_back
-	check "the user is served again" poll serves 1001
-	check "the node stops" stop_node_of 1
-	check "the records are consistent" limit "$HUFFCTL" check --data-dir "$DATA"
-	finish
-fi
 
 must "a node starts" start_node -o allow_other
 must "files are created" prepare

@@ -1,24 +1,14 @@
 #!/bin/sh
 #
 # Sets avoid-leadership on node 3 by a reload, and removes it again.
-#
-# Usage: avoid_leadership.sh [RELEASE]     node 2 runs that release
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-. "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse
-OLD=$NEW
-if [ $# != 0 ]; then
-	select_release "$1"
-	must "the release is built" build_release
-fi
 
 start_second() {
-	HUFFLERAFT=$OLD
 	launch_node 2 --join "$(address_of 1)"
-	HUFFLERAFT=$NEW
 	node_serves 2
 }
 

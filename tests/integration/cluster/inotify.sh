@@ -162,7 +162,6 @@ check "its scratch directory is closed to programs" fails_with "too long" \
 kill -KILL "$(inotify_helper)"
 check "a killed helper loses no event" raises 'mkdir e/z' "CREATE,ISDIR e/z"
 check "no event was lost" not has_logged " warning inotify-lost " 2
-check "the new cluster has needed no upgrade" not has_logged " warning inotify-waiting " 2
 
 check "a tmpfs covers the mount" limit mount -t tmpfs tmpfs "$M2"
 check "it has the same directory" limit mkdir "$M2/e"

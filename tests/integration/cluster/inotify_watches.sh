@@ -18,9 +18,11 @@ if [ "${1:-}" = released ]; then
 	select_release "$2"
 	must "the release is built" build_release
 	shift 2
+	install_program "$OLD" # The cluster must be at the release's version.
 fi
 NODE_OPTIONS="$NODE_OPTIONS --request-timeout $((30 * TIME_FACTOR))s"
 must "node 1 starts" start_cluster 1
+install_program "$BUILT"
 NODE_OPTIONS="$NODE_OPTIONS --keep-mount --inotify $*"
 launch_node 2 --learner --join "$(address_of 1)"
 must "node 2 joins" node_serves 2

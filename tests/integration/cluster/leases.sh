@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Runs a node in lease mode beside two in the default mode, before and after the
-# cluster reaches version 3. The simulator tests the protocol's rules.
+# Runs a node in lease mode beside two in the default mode, on released data.
+# The simulator tests the protocol's rules.
 #
 # Usage: leases.sh [timed]
 #   timed  also check how long a dead holder delays writes
@@ -81,14 +81,8 @@ must "n3 joins in lease mode" join_node 3 --read-mode lease
 check "all are connected" all_connected 1 2 3
 [ "$FAILED" = 0 ] || finish
 
-check "reads are current below version 3" reads_are_current
+check "the key is written" put 1 first
 check "the status shows the mode" is lease status_field 3 read-mode
-check "the status shows that leases are unsupported" is unsupported status_field 3 lease
-check "the daemon's log says that leases are unsupported" poll grep "lease-unsupported" "$WORK/n3.log"
-check "no read used a lease" metric_is 3 server_lease_reads_total "== 0"
-check "the cluster has no mark" is no status_field 1 leases-used
-
-check "the upgrade finishes" finish_upgrade 1
 check "n3 reads while the others are stopped" \
 	poll leases alone "$KEY" "$(pid_of 1)" "$(pid_of 2)"
 check "the cluster has the mark" poll is yes status_field 2 leases-used

@@ -7,29 +7,18 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse
-[ "$(id -u)" = 0 ] || skip_all "the released data belongs to root"
 
 # asks_quorum I CALL
 asks_quorum() {
 	limit python3 "$(dirname "$0")/../lib/barrier_counts.py" "$WORK/m$1" "$2"
 }
 
-mkdir "$WORK/d1"
-must "data of cluster version 3 is unpacked" tar -xf "$(dirname "$0")/../../compat/0.3.0.tar.xz" \
-	-C "$WORK/d1" --strip-components 1 data
-must "it becomes a cluster of one" ctl recover --yes --data-dir "$WORK/d1"
 # With cached attributes, a permission check adds no barrier to the count.
-must "its node starts" start_cluster 1 -o cache=600
+must "a node starts" start_cluster 1 -o cache=600
 must "a node in lease mode joins" join_node 2 --read-mode lease
 
 check "readlink asks the quorum" asks_quorum 1 readlink
 check "opendir of a cached name asks the quorum" asks_quorum 1 opendir
-check "a transaction asks the quorum before it blames the cluster version" asks_quorum 1 txn
-check "a setting asks the quorum before it blames the cluster version" asks_quorum 1 config
-check "huffctl config set asks the quorum before it blames the cluster version" \
-	asks_quorum 1 huffctl_set
-
-must "the cluster version is raised" poll ctl_on 1 upgrade finish
 check "compare-and-swap asks the quorum before it refuses" asks_quorum 1 swap
 check "huffctl config asks the quorum" asks_quorum 1 huffctl_config
 check "huffctl get asks the quorum before it refuses a cached name" asks_quorum 1 huffctl_get

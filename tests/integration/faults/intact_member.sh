@@ -2,23 +2,15 @@
 #
 # Checks that a member which merely falls behind is not taken for an old copy, while
 # the others keep writing and repeat what it has acknowledged.
-#
-# Usage: intact_member.sh [RELEASE]     RELEASE: the release that the member runs
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 . "$(dirname "$0")/../lib/net_lib.sh"
 . "$(dirname "$0")/../lib/copied_data_lib.sh"
-. "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse
 need_net 3
 NODE_OPTIONS="$NODE_OPTIONS --disk-reserve 1M"
-OLD=$NEW
-if [ $# = 1 ]; then
-	select_release "$1"
-	must "the release is built" build_release
-fi
 
 # Outlasts the second after which the members repeat what they know.
 is_trusted() {
@@ -50,7 +42,6 @@ mkdir "$WORK/disk"
 must "node 3 has a disk of its own" mount -t tmpfs -o size=400M tmpfs "$WORK/disk"
 track_mount "$WORK/disk"
 must "two nodes start" start_cluster 2
-HUFFLERAFT=$OLD
 must "node 3 joins" start_member
 must "all vote" all_connected 1 2 3
 while sleep 0.02; do echo line >>"$WORK/m2/lines"; done &

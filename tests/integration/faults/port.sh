@@ -124,13 +124,17 @@ check "a node of another protocol version is refused" run_client '
 import errno
 is_refused("newer", errno.EPROTO)
 '
-check "release 0.1.0 is refused and gets no HMAC" run_client '
+# refuses_first_release I: sends a HELLO without the mark to node I.
+refuses_first_release() {
+	run_client '
 import errno
 s = connect()
 s.sendall(bytes.fromhex(hellos["client"]))
 assert frame(s)[0] == 1
 assert frame(s) == (3, errno.EPROTONOSUPPORT.to_bytes(4, "little"))
-'
+' "$1"
+}
+check "release 0.1.0 is refused and gets no HMAC" refuses_first_release 1
 # Checks huffleraft-protocol(7) against an independent implementation.
 check "the node repeats only the id of its own token" run_client '
 import ctypes, hashlib, hmac, struct
@@ -209,30 +213,7 @@ start_unjoined() {
 }
 must "a node starts with another token" start_unjoined 3 \
 	--cluster-token-file "$WORK/wrong"
-# It has no cluster, so it still accepts release 0.1.0.
-check "the token's HMAC matches the manual" run_client '
-import hashlib, hmac
-def fields(hello):
-    fixed, texts = hello[4:39], hello[39:]
-    for i in range(2):
-        n = int.from_bytes(texts[:2], "little")
-        fixed += texts[2:2 + n].ljust(256, b"\0")
-        texts = texts[2 + n:]
-    return fixed
-s = connect()
-mine = bytes.fromhex(hellos["client"])
-s.sendall(mine)
-kind, theirs = frame(s)
-assert kind == 1, kind
-kind, proof = frame(s)
-assert kind == 2, kind
-text = b"a" + fields(mine[16:]) + fields(theirs)
-token = b"a secret of another cluster"
-assert proof == hmac.new(token, text, hashlib.sha256).digest(), proof
-# The node must not accept its own HMAC back.
-s.sendall(bytes.fromhex("2000000002000000" + "00" * 8) + proof)
-ends(s)
-' 3
+check "a node without a cluster refuses release 0.1.0 too, and sends no HMAC" refuses_first_release 3
 check "it cannot join" fails_with "Key was rejected by service" \
 	limit mkdir "$M1/.join/$(address_of 3)"
 check "it stops" stop_node_of 3

@@ -4,21 +4,19 @@
 # tunnel. All links work, but that address leads node 1 to the original, and node 3
 # to the clone.
 #
-# Usage: same_address.sh LEADER [secure] [learner] [released]
+# Usage: same_address.sh LEADER [secure] [learner]
 #
 # LEADER is 1, or 2 for the original, so that the evidence must pass two followers.
-# "secure" adds TLS and leases. With "learner", node 3 is one. With "released", both
-# copies run release 0.9.0.
+# "secure" adds TLS and leases. With "learner", node 3 is one.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 . "$(dirname "$0")/../lib/net_lib.sh"
 . "$(dirname "$0")/../lib/copied_data_lib.sh"
-. "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse
 need_net 4
-LEADER=$1 ROLE='' OLD=$NEW
+LEADER=$1 ROLE=''
 for word; do
 	case $word in
 	secure)
@@ -26,18 +24,12 @@ for word; do
 		NODE_OPTIONS="$RELAXED_OPTIONS --cluster-token-file $WORK/token --read-mode lease"
 		;;
 	learner) ROLE=--learner ;;
-	released)
-		select_release 0.9.0
-		must "the release is built" build_release
-		;;
 	esac
 done
 
 # launch_copy I: starts the original, 2, or the clone, 4.
 launch_copy() {
-	HUFFLERAFT=$OLD
 	launch_node "$1" --listen "$(address_of 2)" --join "$(address_of 1)" --request-timeout 3s
-	HUFFLERAFT=$NEW
 }
 
 # Gives machine 4 the address of machine 2, on a link of its own to machine 3.

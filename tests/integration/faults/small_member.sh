@@ -2,12 +2,9 @@
 #
 # A member whose disk cannot hold the leader's history joins, and catches up
 # although its own history takes the space. The leader loses none of its own.
-#
-# Usage: small_member.sh [RELEASE]    only: a member of that release joins
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
-. "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can mount a small file system"
@@ -52,26 +49,14 @@ resize_disk() {
 
 give_disk 1 3000
 give_disk 2 400
-if [ $# = 1 ]; then
-	select_release "$1"
-	must "the release is built" build_release
-	HUFFLERAFT=$OLD
-	check "it creates a cluster" eval 'start_cluster 1 && stop_cluster'
-	HUFFLERAFT=$NEW
-fi
 must "a node starts" start_cluster 1
 check "it gets more than 440 MiB of history" write_history
-[ $# = 0 ] || HUFFLERAFT=$OLD
 launch_node 2 --learner --join "$(address_of 1)"
 check "a node with 400 MiB joins" node_serves 2
 check "it has the tree" limit cmp "$M/busy" "$WORK/m2/busy"
 check "its snapshot was shrunk" grep 'checkpoint-shrunk.*result="done"' "$WORK/n1.log"
 check "at the first request" not grep join-failed "$WORK/n2.log"
 check "the leader keeps its history" leader_has_its_history
-if [ $# = 1 ]; then
-	check "all stop" stop_cluster
-	finish
-fi
 check "its disk never filled" not grep -E 'disk-full|abandoned' "$WORK/n2.log"
 check "it has a part of the history" poll has_history_above 16
 

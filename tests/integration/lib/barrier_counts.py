@@ -78,10 +78,7 @@ def huffctl(status, text, *arguments):
 CALLS = {
     "readlink": (link, lambda fd: os.readlink("", dir_fd=fd)),
     "opendir": (opening(".", os.O_PATH), lambda fd: os.open(".", os.O_RDONLY)),
-    "txn": (opening(".txn"), refused(errno.EOPNOTSUPP, os.write, b'{"delete": ["k"]}')),
-    "config": (opening(".ctl/config"), refused(errno.EOPNOTSUPP, os.write, b"max_inodes 5000")),
     "swap": (value, refused(errno.ECANCELED, os.setxattr, "user.huffleraft.if_rev.1", b"")),
-    "huffctl_set": (opening(".", os.O_PATH), huffctl(5, "cluster version", "config", "set", "max-inodes", "5000")),
     "huffctl_config": (opening(".", os.O_PATH), huffctl(0, "max-inodes", "config")),
     "huffctl_get": (link, huffctl(1, "symbolic link", "get", NAME)),
     "sendfile": (lambda: locked(os.O_RDONLY), lambda fd: os.sendfile(os.pipe()[1], fd, 0, 1)),

@@ -16,13 +16,21 @@ mkdir "$WORK/etc" "$WORK/local"
 must "/etc is copied" cp -a /etc/alternatives /etc/ld.so.cache /etc/passwd /etc/group "$WORK/etc"
 must "the test has its own /etc" mount --bind "$WORK/etc" /etc
 
-# scenario NAME: runs the function of that name.
-scenario() {
+select_scenario() {
 	NAME=$1 SRC=$WORK/m1/$1 DIR=$WORK/local/$1
 	CHECK="! grep -r typo ."
 	RELOAD="echo >>$WORK/$1.reloads; ! grep -rh fatal ."
+}
+
+create_source() {
+	select_scenario "$1"
 	must "the source of $1 is created" limit mkdir "$SRC"
 	shared 'mkdir sub && echo 1 >a && echo 1 >b && echo 1 >sub/c'
+}
+
+# scenario NAME: runs the function of that name.
+scenario() {
+	create_source "$1"
 	"$1"
 	must "the deployment of $1 is removed" deploy remove "$DIR" --mount "$WORK/m1"
 }

@@ -7,6 +7,10 @@ COMPAT=$(cd "$(dirname "$0")/../../compat" && pwd)
 NEW=$HUFFLERAFT
 NEWEST=$(sed -n 's/^\tCLUSTER_VERSION_NEWEST = \([0-9]*\),$/\1/p' \
 	"$COMPAT/../../store/format/version.h")
+OLDEST=$(sed -n 's/^\tCLUSTER_VERSION_OLDEST = \([0-9]*\),$/\1/p' \
+	"$COMPAT/../../store/format/version.h")
+# The release whose programs the tests run. Of the others, they open the data.
+LAST_RELEASE=$(tail -n 1 "$COMPAT/releases" | cut -d ' ' -f 1)
 
 # select_release RELEASE: takes a name such as 0.1.0. Sets RELEASE to it, and
 # RELEASE_VERSION to its newest cluster version.
@@ -69,6 +73,12 @@ has_saved_version() {
 has_version() {
 	[ "$(status_field "$1" cluster-version | cut -d ' ' -f 1)" = "$2" ] &&
 		has_saved_version "$1" "$2"
+}
+
+# has_served_version I: node I has the release's cluster version, or has raised
+# it to the oldest that it serves.
+has_served_version() {
+	has_version "$1" $((RELEASE_VERSION > OLDEST ? RELEASE_VERSION : OLDEST))
 }
 
 # finish_upgrade I: asks node I to finish the upgrade.

@@ -26,29 +26,8 @@ add() {
 		ctl_on 1 member add "$(address_of "$1")" ${2:+"$2"}
 }
 
-# refuses_events TEXT: expects the commands of cluster version 4 to fail.
-refuses_events() {
-	release_has 4 || {
-		exits_with 5 "$1" ctl_on 1 watch && exits_with 5 "$1" ctl_on 1 put key </dev/null
-	}
-}
-
 restart() {
 	stop_node_of "$1" && launch_node "$1" && all_connected 1 2
-}
-
-manage_first_release() {
-	check "status" poll status_shows "^n2 .* leader +0 +- +ok"
-	check "it reminds of this node" status_shows "this node runs 0.1.0"
-	check "it has no learners" exits_with 5 "runs 0.1.0" \
-		ctl_on 1 member add --learner "$(address_of 9)"
-	check "upgrade finish is refused on a node of 0.1.0" exits_with 5 "runs 0.1.0" ctl_on 1 upgrade finish
-}
-
-manage_release() {
-	check "status" poll status_shows "^n2 .* leader +0 +$RELEASE +ok"
-	check "finishing keeps the release's version" \
-		is "the cluster is at version $RELEASE_VERSION" ctl_on 1 upgrade finish
 }
 
 if [ "${2:-}" = program ]; then
@@ -62,12 +41,9 @@ if [ "${2:-}" = program ]; then
 	check "doctor" exits_with 1 "2 of 2 voters" ctl_on 1 doctor
 	check "the daemon's reason" exits_with 1 ": connection refused" \
 		ctl_on 1 member add "$(address_of 9)"
-	check "watch and put name the release" refuses_events "older release"
-	if release_has 2; then
-		manage_release
-	else
-		manage_first_release
-	fi
+	check "status" poll status_shows "^n2 .* leader +0 +$RELEASE +ok"
+	check "finishing keeps the release's version" \
+		is "the cluster is at version $RELEASE_VERSION" ctl_on 1 upgrade finish
 	HUFFLERAFT=$NEW
 	check "n1 is upgraded" restart 1
 	check "status shows the old member's release" poll status_shows "^n2 .* $RELEASE +ok"
@@ -85,10 +61,6 @@ fi
 
 check "status reminds" poll status_shows 'Run "huffctl upgrade finish"'
 check "doctor reminds of upgrade finish" exits_with 1 "huffctl upgrade finish" ctl_on 1 doctor
-release_has 2 ||
-	check "a learner is refused" exits_with 5 "learners need cluster version 2" \
-		ctl_on 1 member add --learner "$(address_of 3)"
-check "watch and put name the remedy" refuses_events "huffctl upgrade finish"
 check "n3 joins" add 3
 check "n3 stops" stop_node_of 3
 check "status names it" poll status_shows "waits for n3 \(unreachable\)"

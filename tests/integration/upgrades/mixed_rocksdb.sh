@@ -24,11 +24,12 @@ mkdir "$WORK/lib"
 ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"
 LOADER=$(echo "$LIBS"/ld-linux-*.so.*)
 
+COMPAT=$(dirname "$0")/../../compat
 NEW=$HUFFLERAFT
 DAEMON_0_6=$RELEASES/0.6.0/build/fs/huffleraft
 
 build_release() {
-	"$(dirname "$0")/../../compat/build_release.sh" "$1" "$RELEASES/$1"
+	"$COMPAT/build_release.sh" "$1" "$RELEASES/$1"
 }
 
 OLDER=2 # The node with RocksDB 7.8. The others have 9.10.
@@ -58,7 +59,8 @@ has_newer_boundary() {
 }
 
 # Each overwrite deletes a range of blocks. Release 0.6.0 needs about 100. Later
-# ones also delete the first key of the range, and can need more than 600.
+# ones also delete the first key of the range, and can need more than 600. The
+# resulting database has gigabytes, and so is no fixture.
 write_until_newer_boundary() {
 	for n in $(seq 600); do
 		! has_newer_boundary || return 0
@@ -75,10 +77,11 @@ start_with() {
 # The new manifest lacks the table if a compaction has replaced it.
 start_with_newer_boundary() {
 	for _ in 1 2 3 4 5; do
-		start_with "$NEW" || return 1
+		rm -r "$WORK/d1" && cp -a "$WORK/original" "$WORK/d1" && start_with "$NEW" || return 1
 		! has_newer_boundary || return 0
-		stop_node_of 1 && start_with "$DAEMON_0_6" &&
-			write_until_newer_boundary && stop_node_of 1 || return 1
+		stop_node_of 1 && rm -r "$WORK/d1" && mv "$WORK/original" "$WORK/d1" &&
+			start_with "$DAEMON_0_6" && write_until_newer_boundary && stop_node_of 1 &&
+			cp -a "$WORK/d1" "$WORK/original" || return 1
 	done
 	return 1
 }
@@ -113,10 +116,9 @@ check "it starts with 7.8" start_with "$NEW"
 check "it has the files" has_large_files 1
 check "it stops" stop_node_of 1
 
-rm -r "$WORK/d1"
-mv "$WORK/original" "$WORK/d1"
 OLDER=2
 check "it starts with 9.10 and such a boundary" start_with_newer_boundary
+rm -r "$WORK/original"
 must "n2 joins" join_node 2
 check "it has RocksDB 7.8" has_version 2 7.8
 check "it has installed the snapshot of 9.10" has_snapshot 2
@@ -134,21 +136,20 @@ for i in 1 3; do
 done
 
 # ---- Release 0.1.0 wrote tables in the default format of 9.10 ----
-must "0.1.0 is built" build_release 0.1.0
-select_node 4
-HUFFLERAFT=$RELEASES/0.1.0/build/fs/huffleraft NODE_PREFIX=$(prefix_of 4)
-check "it writes tables with 9.10" eval 'start_node &&
-	limit cp "$WORK/large" "$MNT" && restart_node && stop_node'
-HUFFLERAFT=$NEW NODE_PREFIX=
+rm -r "$WORK/d1"
+clear_logs "$WORK/n1.log"
+must "data of 0.1.0 is unpacked" tar -xf "$COMPAT/0.1.0_tables.tar.xz" -C "$WORK"
+select_node 1
+NODE_PREFIX=
 check "the daemon with 7.8 says how to convert them" refuses 5 "built on Debian 13"
 check "huffctl with 7.8 says how to convert them" exits_with 5 "built on Debian 13" \
 	limit "$HUFFCTL" verify --data-dir "$DATA"
 check "the data is not called corrupt" not grep -i corrupt "$NODE_LOG" "$WORK/captured"
-NODE_PREFIX=$(prefix_of 4)
+NODE_PREFIX=$(prefix_of 1)
 check "the daemon runs once with 9.10" eval 'start_node && stop_node'
 NODE_PREFIX=
 must "it then starts with 7.8" start_node
-check "it has the file" limit cmp "$WORK/large" "$MNT/large"
+check "it has the tree" is "$(cat "$WORK/listing")" limit "$COMPAT/tree.py" list "$MNT/tree"
 check "it stops" stop_node
 
 finish

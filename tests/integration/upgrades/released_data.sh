@@ -49,8 +49,7 @@ check_learner_follows() {
 	launch_node 5 --join "$(address_of 1)"
 	check "the learner finds the voter" node_serves 5
 	check "it has the same tree" has_listed_tree "$MNT"
-	check "the upgrade is finished" poll finish_upgrade 1
-	check "the learner follows" poll has_version 5 "$NEWEST"
+	check "the learner follows the cluster version" poll has_served_version 5
 	check "the learner keeps its role" \
 		limit grep -q '"role": *"learner"' "$MNT/.members"
 	check "it stops" stop_node_of 5
@@ -82,13 +81,12 @@ select_node 1
 check "huffctl verifies it" ctl verify --data-dir "$DATA"
 check "its log has changes that its database lacks" log_is_ahead_of_database
 must "the node starts" starts
-check "at the release's cluster version" has_version 1 "$RELEASE_VERSION"
+check "at a cluster version that it serves" poll has_served_version 1
 check "the tree is the one that the release showed" has_listed_tree "$MNT"
 check "the node restarts" eval 'stop_node_of 1 && starts'
 check "the tree is still the same" has_listed_tree "$MNT"
 ! release_has 2 || check_learner_follows
 check "the killed daemon's lock is free" limit flock "$MNT/flushed/empty" true
-check "the upgrade is finished" poll finish_upgrade 1
 ! release_has 6 || check "the stored settings apply" has_stored_settings
 check_old_files logged 1
 check "old files can be changed" limit "$COMPAT/tree.py" change "$MNT/logged"
@@ -106,7 +104,7 @@ check "an old backup is restored" \
 check "the node starts on it" starts
 check "it has the same tree" has_listed_tree "$MNT"
 check "the export has the same files" is_same "$(checksums "$MNT")" checksums "$WORK/files"
-check "its upgrade is finished" poll finish_upgrade 1
+check "the restored node is at a cluster version that it serves" poll has_served_version 1
 ! release_has 6 || check "the backup's stored settings apply" has_stored_settings
 check_old_files flushed 1
 check "the node stops" stop_node_of 1

@@ -71,7 +71,7 @@ prunes() {
 
 check "the fixture is unpacked" unpack
 check "the node starts" starts
-check "at the release's cluster version" has_version 1 "$RELEASE_VERSION"
+check "at a cluster version that it serves" poll has_served_version 1
 check_history "as released"
 check "the upgrade is finished" poll finish_upgrade 1
 check "at the newest version" poll has_version 1 "$NEWEST"

@@ -1,9 +1,8 @@
 #!/bin/sh
 #
-# Upgrades a released cluster behind relays. It must stay or become encrypted,
-# and refuse the release once the upgrade is finished, also after a restart. The
-# cluster then changes its kind of credentials: it begins with certificates and
-# ends with a token, or the reverse if the release has no TLS.
+# Upgrades a released cluster behind relays. It must stay encrypted, and refuse
+# the release once the upgrade is finished, also after a restart. The cluster then
+# changes from certificates to a token.
 #
 # Usage: upgrade_encryption.sh RELEASE
 #
@@ -22,13 +21,7 @@ select_release "${1:?a release}"
 TOKEN="--cluster-token-file $WORK/token"
 CERTIFICATE="--cert-file $WORK/ca/node.crt --key-file $WORK/ca/node.key
 	--trusted-ca-file $WORK/ca/ca.crt"
-if release_has 2; then
-	FIRST=$CERTIFICATE SECOND=$TOKEN
-	TOO_OLD="too old for cluster version $NEWEST"
-else
-	FIRST=$TOKEN SECOND=$CERTIFICATE
-	TOO_OLD="version of the protocol"
-fi
+TOO_OLD="too old for cluster version $NEWEST"
 
 # Overrides the one that restart_under_load uses.
 restart() {
@@ -75,24 +68,16 @@ must "a CA is created" documented_in "$WORK/ca" Certificates 1
 must "a certificate is created" documented_in "$WORK/ca" Certificates 2
 must "the relays start" start_relays 1 2 3
 HUFFLERAFT=$OLD
-NODE_OPTIONS="$RELAXED_OPTIONS $FIRST"
+NODE_OPTIONS="$RELAXED_OPTIONS $CERTIFICATE"
 must "three nodes of the release" start_relayed 3
-if release_has 2; then
-	check "their values are hidden" is_hidden "a value of the release"
-else
-	check "their values are visible" is_visible "a value of the release"
-fi
+check "their values are hidden" is_hidden "a value of the release"
 
 HUFFLERAFT=$NEW
-roll upgrade "$FIRST" 1 2
-check "each node encrypts if it can" poll json_is 1 .members \
-	"all(m['encrypted'] == (m['version'] != '0.1.0') and
-	     (m['name'] != 'n3' or m['version'] == '$RELEASE') for m in it)"
+roll upgrade "$CERTIFICATE" 1 2
+check "each node encrypts" poll json_is 1 .members "all(m['encrypted'] for m in it)"
 check "the versions replicate a value" replicates "a value of a mixed cluster"
-if release_has 2; then
-	check "none was visible" not grep -aF "a value of" "$WORK/traffic"
-fi
-roll upgrade "$FIRST" 3
+check "none was visible" not grep -aF "a value of" "$WORK/traffic"
+roll upgrade "$CERTIFICATE" 3
 check "no value is visible" is_hidden "a value before the finish"
 finish_unless_older
 check "the upgrade is finished" finish_upgrade 1
@@ -110,7 +95,7 @@ launch_relayed 3
 check "all are connected again" all_connected 1 2 3
 
 roll both "$TOKEN $CERTIFICATE" 1 2 3
-roll second "$SECOND" 1 2 3
+roll second "$TOKEN" 1 2 3
 check "no value is visible" is_hidden "a value with the new credentials"
 check "every line is there once" is_complete "$WORK/m1/log"
 check "all stop" stop_cluster

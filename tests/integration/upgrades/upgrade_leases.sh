@@ -1,8 +1,7 @@
 #!/bin/sh
 #
 # Upgrades a released cluster one node at a time to nodes in lease mode, while
-# clients run on all mounts. The nodes must use leases only once the upgrade is
-# finished, and the clients' whole history must be linearizable.
+# clients run on all mounts. The clients' whole history must be linearizable.
 #
 # Usage: upgrade_leases.sh RELEASE
 #
@@ -54,11 +53,6 @@ lease_reads() {
 	limit sed -n 's/^huffleraft_server_lease_reads_total //p' "$WORK/m$1/.metrics"
 }
 
-has_used_no_lease() {
-	is unsupported status_field "$1" lease && is 0 lease_reads "$1" &&
-		is no status_field "$1" leases-used
-}
-
 has_more_lease_reads() {
 	[ "$(lease_reads "$1")" -gt "$2" ]
 }
@@ -85,15 +79,11 @@ for upgraded in 1 2 3; do
 	check "all are connected again" all_connected 1 2 3
 	lead 1
 	lead 3 # It is the last to be upgraded.
-	release_has 3 && continue
-	for i in $(seq "$upgraded"); do
-		check "n$i has used no lease" has_used_no_lease "$i"
-	done
 done
 
 check "the upgrade is finished" finish_upgrade 2
 for i in 1 2 3; do
-	check "n$i uses leases without a restart" uses_leases "$i"
+	check "n$i uses leases" uses_leases "$i"
 done
 lead 1
 check "the leader is killed" kill_node_of 1

@@ -249,15 +249,6 @@ int store_lock_weight(struct store *store, uint64_t ino)
 	return 0;
 }
 
-int store_lock_check_reserve(struct store *store, uint64_t ino,
-			     const struct store_lock *want)
-{
-	(void)store;
-	(void)ino;
-	(void)want;
-	return 0;
-}
-
 int store_lock_list(struct store *store,
 		    bool (*cb)(void *ctx, uint64_t ino,
 			       const struct store_lock *lock, bool waiting),

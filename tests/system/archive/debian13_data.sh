@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Opens data directories that releases wrote on Debian 13 with the archive. The
-# releases run with the loader and the libraries of Debian 13, as in mixed_rocksdb.sh.
+# Opens data directories that releases wrote on Debian 13 with the archive. The last
+# release runs with the loader and the libraries of Debian 13, as in mixed_rocksdb.sh.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"
 . "$(dirname "$0")/archive_lib.sh"
@@ -40,7 +40,8 @@ has_files() {
 		limit cmp "$WORK/large" "$MNT/large"
 }
 
-must "0.4.0 writes a tree on Debian 13" start_release 0.4.0
+must "the last release writes a tree on Debian 13" \
+	start_release "$(tail -n 1 "$COMPAT/releases" | cut -d ' ' -f 1)"
 check "it stops" stop_node
 must "the archive is unpacked" select_archive
 check "it verifies the data" limit "$HUFFCTL" verify --data-dir "$DATA"
@@ -49,11 +50,10 @@ check "it has the files" has_files
 check "it stops" stop_node
 rm -r "$DATA"
 
-must "0.1.0 writes a tree on Debian 13" start_release 0.1.0
-check "it writes its tables" eval 'restart_node && stop_node'
-select_archive
+must "tables that 0.1.0 wrote on Debian 13 are unpacked" tar -xf "$COMPAT/0.1.0_tables.tar.xz" -C "$WORK"
+DATA=$WORK/d1
 must "the archive's daemon starts on them" start_node
 check "it converts them for RocksDB 7.8" grep tables-rewritten "$NODE_LOG"
-check "it has the files" has_files
+check "it has the tree" is "$(cat "$WORK/listing")" limit "$COMPAT/tree.py" list "$MNT/tree"
 
 finish

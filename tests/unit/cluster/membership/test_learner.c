@@ -1,7 +1,6 @@
 /*
  * Tests how learners are added, promoted and replaced, against mocks.
  */
-#include "store/format/version.h"
 #include "tests/lib/fixtures/membership_fixture.h"
 #include "tests/lib/test.h"
 
@@ -127,13 +126,4 @@ TEST(voters_and_members_have_separate_limits, MEMBERSHIP_FIXTURE)
 			 -EMLINK);
 	mock_submit(f, &a, WIRE_MEMBER_ADD_LEARNER, "h20:1");
 	assert_string_equal(f->invited, "h20:1");
-}
-
-TEST(the_first_cluster_version_has_no_learners, MEMBERSHIP_FIXTURE)
-{
-	assert_on_loop();
-	f->identity.cluster_version = CLUSTER_VERSION_FIRST;
-	assert_int_equal(mock_result_of(f, WIRE_MEMBER_ADD_LEARNER, "h4:1"),
-			 -EOPNOTSUPP);
-	assert_string_equal(f->invited, "");
 }

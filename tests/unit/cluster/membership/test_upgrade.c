@@ -102,15 +102,3 @@ TEST(an_old_node_is_not_added_behind_an_unapplied_upgrade, MEMBERSHIP_FIXTURE)
 	assert_int_equal(a.status, -EPROTONOSUPPORT);
 	assert_int_equal(f->added, 0);
 }
-
-TEST(a_released_leader_counts_as_an_old_member, MEMBERSHIP_FIXTURE)
-{
-	static struct requester a;
-
-	assert_on_loop();
-	mock_lead(f, false);
-	request_upgrade(f, &a);
-	f->sent.member.error = EINVAL;
-	membership_on_answer(&f->membership, &f->sent.member);
-	assert_int_equal(a.status, -EPROTONOSUPPORT);
-}

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <utlist.h>
 
+#include "cluster/net/handshake.h"
 #include "store/base/check.h"
 #include "store/format/version.h"
 #include "tests/lib/fixtures/peer_fixture.h"
@@ -66,7 +67,8 @@ TEST(a_lost_connection_is_redialled, PEER_FIXTURE)
 static void silence_b(struct peer_fixture *f) ON_LOOP
 {
 	CHECK(uv_timer_stop(&f->b.peers.timer) == 0); /* No more STATUS. */
-	peers_find(&f->b.peers, 1)->connection->negotiates = false; /* CLOCK */
+	/* No CLOCK is asked for, so b has nothing to answer. */
+	f->a.peers.clocks_ms = uv_now(&f->uv);
 }
 
 /* Ages a's connection to b, until a dials beside it. */
@@ -322,6 +324,7 @@ static void move_member(struct peer_fixture *f) ON_LOOP
 	while (moved->connection != NULL &&
 	       strcmp(moved->address, f->c.identity.address) != 0) {
 		assert_int_not_equal(f->c.refused_with, PEERS_DUPLICATE);
+		silence_b(f);
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	/* It did not have to wait until the old connection timed out. */
@@ -409,6 +412,7 @@ TEST(an_unauthenticated_refusal_is_ignored, PEER_FIXTURE)
 		.purpose = WIRE_PEER,
 		.cluster_id = CLUSTER,
 		.node_id = 1,
+		.nonce = "OFFER",
 		.address = "a:1",
 		.name = "n1",
 	};
@@ -427,7 +431,11 @@ TEST(an_unauthenticated_refusal_is_ignored, PEER_FIXTURE)
 /* Connects to b as a client and sends a handshake without a token. */
 static int connect_client(struct peer_fixture *f) ON_LOOP
 {
-	const struct wire_message auth = {.type = WIRE_AUTH};
+	const struct wire_message offer = {.type = WIRE_OFFER,
+					   .offer.newest_version =
+						   CLUSTER_VERSION_NEWEST};
+	struct wire_message auth = {.type = WIRE_AUTH};
+	struct connection dialler;
 	struct wire_message hello = {.type = WIRE_HELLO};
 	int fd = peer_fixture_raw_socket(&f->b);
 
@@ -435,11 +443,19 @@ static int connect_client(struct peer_fixture *f) ON_LOOP
 		.version = WIRE_VERSION,
 		.purpose = WIRE_CLIENT,
 		.node_id = 9,
+		.nonce = "OFFER",
 	};
 	while (f->b.peers.inbound_n == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	write_frame(fd, &hello);
+	write_frame(fd, &offer);
+	while (f->b.peers.inbound->connection->expected != WIRE_AUTH) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	dialler = *f->b.peers.inbound->connection; /* It has the transcript. */
+	dialler.dialled = true;
+	handshake_make_auth(&dialler, auth.mac);
 	write_frame(fd, &auth);
 	return fd;
 }
@@ -641,7 +657,8 @@ TEST(a_flood_does_not_evict_a_handshake, PEER_FIXTURE)
 		.type = WIRE_HELLO,
 		.hello = {.version = WIRE_VERSION,
 			  .purpose = WIRE_CLIENT,
-			  .node_id = 9},
+			  .node_id = 9,
+			  .nonce = "OFFER"},
 	};
 	int fds[2 * PEERS_INBOUND_MAX];
 	struct peers *peers = &f->a.peers;

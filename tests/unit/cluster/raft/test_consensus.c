@@ -756,14 +756,13 @@ static bool answers_a_part(struct harness *h, uint64_t id)
 	return h->nodes[2].sent > before;
 }
 
-TEST(only_a_leader_that_repeats_no_entries_is_kept_by_parts, FIXTURE)
+TEST(only_a_leader_is_kept_by_parts, FIXTURE)
 {
 	const struct raft_append_entries m = {.term = 2,
 					      .prev_log_index = 1,
 					      .prev_log_term = 1,
 					      .n_entries = 1};
-	struct entry *entries[] = {harness_command(2, 2),
-				   harness_command(2, 2)};
+	struct entry *entries[] = {harness_command(2, 2)};
 
 	harness_begin(h, 3, 0);
 	harness_send_append(h, 1, 2, m, &entries[0]);
@@ -771,6 +770,4 @@ TEST(only_a_leader_that_repeats_no_entries_is_kept_by_parts, FIXTURE)
 	assert_true(answers_a_part(h, 1));
 	assert_int_equal(
 		h->nodes[2].last_sent.append_entries_result.last_log_index, 0);
-	harness_send_append(h, 1, 2, m, &entries[1]);
-	assert_false(answers_a_part(h, 1));
 }

@@ -12,7 +12,7 @@
 
 /* ---- The receiver ----------------------------------------------------- */
 
-static void send_to(struct sender_fixture *f, uint64_t id) ON_LOOP
+static void offer_to(struct sender_fixture *f, uint64_t id) ON_LOOP
 {
 	f->offset_ms += SNAPSHOT_PAUSE_MS;        /* Skip the pause. */
 	(void)uv_run(&f->loop.uv, UV_RUN_NOWAIT); /* Update the loop's clock. */
@@ -63,6 +63,19 @@ static void ack_of(struct sender_fixture *f, const struct peer *peer,
 static void ack(struct sender_fixture *f, uint64_t size) ON_LOOP
 {
 	ack_of(f, &f->peer, f->sender.stream, size);
+}
+
+/* Starts a transfer, and answers its OFFER, which it then forgets. */
+static void send_to(struct sender_fixture *f, uint64_t id) ON_LOOP
+{
+	const unsigned before = f->n;
+
+	offer_to(f, id);
+	if (f->sender.phase == SENDER_OFFERING && f->n == before + 1) {
+		f->n = before;
+		ack_of(f, id == PEER ? &f->peer : &f->other, f->sender.stream,
+		       (uint64_t)1 << 40);
+	}
 }
 
 /* Sends a snapshot up to END, acknowledging all data. */
@@ -335,9 +348,10 @@ TEST(a_send_failure_at_any_frame_is_cleaned_up, SENDER_FIXTURE)
 			break;
 		}
 		assert_ended(f);
-		assert_int_equal(f->n, i - 1);
+		/* f->n does not count the OFFER. */
+		assert_int_equal(f->n, i == 1 ? 0 : i - 2);
 	}
-	assert_int_equal(f->n, i - 1);
+	assert_int_equal(f->n, i - 2);
 	assert_true(i > 5);
 	ack(f, WIRE_ACK_END);
 	assert_ended(f);
@@ -677,9 +691,8 @@ static void create_history(struct sender_fixture *f, unsigned removals)
 /* Answers an OFFER. */
 static void offer_room(struct sender_fixture *f, uint64_t room) ON_LOOP
 {
-	f->peer.newest_version = CLUSTER_VERSION_NEWEST;
 	f->n = 0;
-	send_to(f, PEER);
+	offer_to(f, PEER);
 	assert_int_equal(f->n, 1);
 	(void)frame(f, 0, WIRE_SNAPSHOT_OFFER);
 	ack(f, room);
@@ -784,25 +797,7 @@ TEST(shrinking_ends_with_the_connection, SENDER_FIXTURE)
 TEST(an_unanswered_offer_times_out, SENDER_FIXTURE)
 {
 	assert_on_loop();
-	f->peer.newest_version = CLUSTER_VERSION_NEWEST;
-	send_to(f, PEER);
+	offer_to(f, PEER);
 	f->offset_ms += WIRE_SNAPSHOT_TIMEOUT_MS + 1;
 	assert_ended_early(f);
-}
-
-TEST(an_older_peer_that_fills_its_disk_gets_less, SENDER_FIXTURE)
-{
-	assert_on_loop();
-	create_history(f, 2);
-	send_to(f, PEER);
-	settle(f);
-	f->offset_ms += 1000; /* Skip the rate limit. */
-	ack(f, f->sender.sent);
-	settle(f);
-	decline(f);
-	f->n = 0;
-	send_to(f, PEER);
-	settle(f);
-	assert_true(frame(f, 0, WIRE_SNAPSHOT_BEGIN)->size < LARGE);
-	assert_int_not_equal(snapshot_sender_progress(&f->sender), 0);
 }

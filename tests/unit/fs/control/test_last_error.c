@@ -6,6 +6,7 @@
 #include "cluster/node/node.h"
 #include "fs/control/last_error.h"
 #include "store/base/check.h"
+#include "store/format/version.h"
 #include "tests/lib/fixtures/tempdir.h"
 #include "tests/lib/test.h"
 
@@ -77,6 +78,7 @@ static void fill_minority(struct node_status *status,
 {
 	*status = (struct node_status){
 		.state = NODE_CANDIDATE,
+		.cluster_version = CLUSTER_VERSION_OLDEST,
 		.voters = 3,
 		.voters_reachable = 1,
 		.no_quorum_ms = 8240,
@@ -125,6 +127,26 @@ TEST(timeouts_state_the_outcome_and_cause)
 	status.leader_id = 2;
 	assert_matches(last_error_format("/k", &call, &status, members, 3),
 		       "the leader has had no quorum for 8.2s");
+}
+
+TEST(a_low_version_is_blamed_only_if_the_node_is_current)
+{
+	const struct failed_call call = {.verb = VERB_WRITE, .status = -EROFS};
+	struct node_status status;
+	struct node_member members[3];
+
+	fill_minority(&status, members);
+	status.cluster_version = CLUSTER_VERSION_OLDEST - 1;
+	assert_matches(last_error_format("/k", &call, &status, members, 3),
+		       "not applied: no leader");
+	status.has_quorum = true;
+	assert_matches(
+		last_error_format("/k", &call, &status, members, 3),
+		"not applied: this release does not serve cluster "
+		"version 6; run huffctl upgrade finish on the leader\n$");
+	status.delays.lag_ms = 1;
+	assert_matches(last_error_format("/k", &call, &status, members, 3),
+		       "not applied: no quorum responded");
 }
 
 TEST(states_and_errors_are_explained)

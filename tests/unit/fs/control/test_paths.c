@@ -1,5 +1,5 @@
 /*
- * Tests the paths of inodes, with the name index and without it.
+ * Tests the paths of inodes.
  */
 #include "fs/control/paths.h"
 #include "store/format/version.h"
@@ -8,20 +8,19 @@
 
 enum { ROOT = STORE_ROOT_INO };
 
-static struct paths paths;
+static struct store *store;
 
 static int set_up(void **state)
 {
 	struct store_fixture *f = fixture_new();
 
-	paths_init(&paths, f->store);
+	store = f->store;
 	*state = f;
 	return 0;
 }
 
 static int tear_down(void **state)
 {
-	paths_fini(&paths);
 	fixture_free(*state);
 	return 0;
 }
@@ -32,7 +31,7 @@ static int tear_down(void **state)
 static const char *find(uint64_t ino)
 {
 	static char path[sizeof("/a/b/longest")];
-	int rv = paths_find(&paths, ino, path, sizeof(path));
+	int rv = paths_find(store, ino, path, sizeof(path));
 
 	return rv == 0 ? path : strerrorname_np(-rv);
 }
@@ -62,39 +61,8 @@ static void check_paths(struct store_fixture *f)
 	assert_string_equal(find(file), "ENOENT");
 }
 
-TEST(paths_follow_changes_without_the_index, FIXTURE)
-{
-	check_paths(f);
-}
-
 TEST(paths_follow_changes_with_the_index, FIXTURE)
 {
 	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
 	check_paths(f);
-}
-
-TEST(only_files_without_the_index_have_a_limit, FIXTURE)
-{
-	const uint64_t a = fixture_create(f, ROOT, "a", "");
-	const uint64_t b = fixture_create(f, ROOT, "b", "");
-	const uint64_t c = fixture_mkdir(f, ROOT, "c");
-
-	paths.names_left = 1;
-	assert_string_equal(find(b), "ENOENT");
-	assert_string_equal(find(a), "/a");
-	assert_string_equal(find(c), "/c");
-	paths.names_left = 0;
-	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
-	assert_string_equal(find(b), "/b");
-}
-
-/* Otherwise a burst of renames would list the parent once for each of them. */
-TEST(one_listing_finds_all_directories_of_the_parent, FIXTURE)
-{
-	const uint64_t a = fixture_mkdir(f, ROOT, "a");
-	const uint64_t b = fixture_mkdir(f, ROOT, "b");
-
-	assert_string_equal(find(a), "/a");
-	assert_string_equal(find(b), "/b");
-	assert_int_equal(paths.names_left, PATHS_LISTED_MAX - 2);
 }

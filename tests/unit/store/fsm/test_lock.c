@@ -806,10 +806,6 @@ TEST(users_leave_locks_for_each_other_and_for_root, FIXTURE)
 	assert_in_range(usage.used, STORE_LOCKS_MAX - RESERVE - 6,
 			STORE_LOCKS_MAX - RESERVE);
 	assert_int_equal(fill_file(f, 0, ino, PER_FILE), LOCK_GRANTED);
-	assert_int_equal(
-		store_lock_check_reserve(f->store, ino,
-					 &(struct store_lock){.type = SHARED}),
-		LOCK_CLUSTER_FULL);
 	store_check(f->store);
 	expire(f, &(struct party){.session = f->session});
 	assert_usage(f, 0, STORE_UID_UNKNOWN, 0);

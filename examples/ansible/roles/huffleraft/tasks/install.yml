@@ -34,12 +34,6 @@
     state: "{{ 'reloaded' if 'active' in huffleraft_host.stdout_lines else 'stopped' }}"
   when: "'configured' in huffleraft_host.stdout_lines"
 
-# The installer of an archive before 0.16.0 does not restart them.
-- name: Restart the deployments with the new program  # noqa: command-instead-of-module
-  ansible.builtin.command: systemctl try-restart huffleraft-deploy@*.service
-  changed_when: true
-  when: "'configured' in huffleraft_host.stdout_lines"
-
 - name: Record the archive
   ansible.builtin.copy:
     content: "{{ huffleraft_file.stat.checksum }}\n"

@@ -1,6 +1,6 @@
 /*
  * Implements local_node.h. It must match the units' options in
- * fs/systemd/meson.build.
+ * packaging/systemd/meson.build.
  */
 #include "fs/config/local_node.h"
 

@@ -1,7 +1,7 @@
 /*
  * Finds the nodes that are configured on this machine, and reads their options
- * as the units in fs/systemd would. It knows nothing of options that a drop-in,
- * fstab or a command line adds.
+ * as the units in packaging/systemd would. It knows nothing of options that a
+ * drop-in, fstab or a command line adds.
  *
  * Thread: main.
  */

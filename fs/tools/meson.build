@@ -6,14 +6,14 @@
 reload_dir = get_option('prefix') / get_option('libexecdir') / 'huffleraft' / 'reload'
 foreach service : ['nftables', 'nginx', 'sshd']
   install_data(
-    '../services' / service + '.sh',
+    'reload-' + service + '.sh',
     rename: 'reload-' + service,
     install_dir: reload_dir,
   )
 endforeach
 
 install_data(
-  '../mirror/mirror.sh',
+  'mirror.sh',
   rename: 'huffleraft-mirror',
   install_dir: get_option('bindir'),
 )

@@ -11,7 +11,7 @@ need_fuse
 [ "$(id -u)" = 0 ] || skip_all "another account needs root"
 umask 022
 chmod 755 "$WORK"
-PROTECT=$DOCS/../fs/systemd/protect-mountpoint.sh
+PROTECT=$DOCS/../packaging/systemd/protect-mountpoint.sh
 
 is_closed() {
 	fails_with "Permission denied" as_nobody ls "$1" && fails_with "Permission denied" as_nobody cat "$1/key"

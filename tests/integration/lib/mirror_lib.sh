@@ -5,7 +5,7 @@
 [ "$(id -u)" = 0 ] || skip_all "serving a mirror needs root"
 command -v rsync >/dev/null || skip_all "rsync is not installed"
 
-MIRROR_SOURCE=${top:-$(dirname "$0")/../../..}/fs/mirror/mirror.sh
+MIRROR_SOURCE=${top:-$(dirname "$0")/../../..}/fs/tools/mirror.sh
 CACHE=$WORK/cache
 BIN=$WORK/bin
 mkdir "$BIN"

@@ -26,9 +26,10 @@ number_of() {
 # install_build PREFIX
 install_build() {
 	install -D -t "$1/bin" "$HUFFLERAFT" "$HUFFCTL" &&
-		install -D -m 644 -t "$1/lib/systemd/system" "${HUFFCTL%/*}"/systemd/huffleraft* ||
+		install -D -m 644 -t "$1/lib/systemd/system" \
+			"${HUFFCTL%/*}"/../packaging/systemd/huffleraft* ||
 		return 1
-	for helper in "$SOURCE"/fs/systemd/*.sh; do
+	for helper in "$SOURCE"/packaging/systemd/*.sh; do
 		install -D "$helper" "$1/libexec/huffleraft/$(basename "$helper" .sh)" || return 1
 	done
 }

@@ -45,6 +45,7 @@ huffctl_sources = [
   'huffctl/backup/rotation.c',
   'huffctl/backup/snapshot.c',
   'huffctl/backup/target.c',
+  'huffctl/client/below.c',
   'huffctl/client/control.c',
   'huffctl/client/local.c',
   'huffctl/client/log_line.c',

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/below.h"
 #include "fs/huffctl/deploy/deployment.h"
 #include "fs/huffctl/plan/access.h"
 

@@ -11,6 +11,7 @@
 
 #include <xxhash.h>
 
+#include "fs/huffctl/client/below.h"
 #include "fs/huffctl/deploy/deployment.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/setup/deploy_unit.h"

@@ -10,6 +10,7 @@
 
 #include <xxhash.h>
 
+#include "fs/huffctl/client/below.h"
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/deploy/edit.h"
 #include "store/base/check.h"

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/below.h"
 #include "fs/huffctl/deploy/edit.h"
 
 /* The bases before and after the switch, and the space for a rollback. */

@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/below.h"
 #include "fs/huffctl/deploy/deployment.h"
 #include "fs/huffctl/plan/access.h"
 

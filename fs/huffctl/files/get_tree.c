@@ -26,6 +26,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/below.h"
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/client/spool.h"

@@ -18,6 +18,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/below.h"
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/client/path.h"

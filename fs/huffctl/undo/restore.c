@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "fs/huffctl/client/below.h"
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/history/hold.h"

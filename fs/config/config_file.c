@@ -10,21 +10,15 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
-#include "fs/config/option_table.h"
 #include "fs/config/parse.h"
 #include "store/base/check.h"
-
-#define ONE_LINE                                                               \
-	"join cannot continue on another line; put all addresses on one"
 
 enum { FILE_MAX_BYTES = 1024 * 1024, ORIGIN_MAX = PATH_MAX + 128 };
 
 struct reader {
 	const char *path;
-	unsigned line;     /* 0: the error concerns the whole file. */
-	bool follows_join; /* The last setting was `join`. */
+	unsigned line; /* 0: the error concerns the whole file. */
 	config_file_cb cb;
 	void *ctx;
 	struct err *err;
@@ -86,23 +80,6 @@ static bool convert_utf16(char **text, size_t *len)
 	return is_valid && lead == 0;
 }
 
-/* Returns true if `line` lists addresses, and is no setting such as "key:1". */
-static bool lists_addresses(const char *line)
-{
-	char *key = check_strdup(line);
-	char *list = check_strdup(line);
-	char addresses[OPTIONS_PATH_MAX];
-	bool result;
-
-	key[strcspn(key, "=: \t")] = '\0';
-	result = option_table_find(key) == NULL &&
-		 parse_unquote(list) == NULL &&
-		 parse_addresses(list, addresses, sizeof(addresses)) == 0;
-	free(list);
-	free(key);
-	return result;
-}
-
 static int read_line(struct reader *r, char *line)
 {
 	char origin[ORIGIN_MAX];
@@ -115,9 +92,6 @@ static int read_line(struct reader *r, char *line)
 	line = parse_trim(line);
 	if (line[0] == '\0' || line[0] == '#' || line[0] == ';') {
 		return 0;
-	}
-	if (r->follows_join && lists_addresses(line)) {
-		return fail(r, ONE_LINE);
 	}
 	if (line[0] == '[') {
 		return fail(r, "[sections] are not supported");
@@ -142,10 +116,6 @@ static int read_line(struct reader *r, char *line)
 	if (message != NULL) {
 		err_set(r->err, ERR_EXIT_USAGE, "%s: %s", origin, message);
 		return -EINVAL;
-	}
-	r->follows_join = strcasecmp(key, "join") == 0;
-	if (r->follows_join && strchr(value, '\\') != NULL) {
-		return fail(r, ONE_LINE);
 	}
 	return r->cb(r->ctx, key, value, origin, r->line);
 }

@@ -13,6 +13,7 @@
 
 #include "cluster/net/address.h"
 #include "store/base/check.h"
+#include "store/base/subpath.h"
 
 /* The characters allowed in node names and host names. */
 static const char name_characters[] = "abcdefghijklmnopqrstuvwxyz"
@@ -193,13 +194,8 @@ int parse_path(const char *text, char *out, size_t size)
 
 bool parse_path_is_within(const char *path, const char *directory)
 {
-	size_t len = strlen(directory);
-
-	if (strcmp(directory, "/") == 0) {
-		return true;
-	}
-	return strncmp(path, directory, len) == 0 &&
-	       (path[len] == '\0' || path[len] == '/');
+	return strcmp(directory, "/") == 0 ||
+	       is_subpath(path, strlen(path), directory, strlen(directory));
 }
 
 bool parse_path_is_same(const char *a, const char *b)

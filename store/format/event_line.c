@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "store/base/check.h"
+#include "store/base/subpath.h"
 #include "store/base/text.h"
 
 static const char *const op_names[] = {
@@ -154,22 +155,15 @@ uint64_t event_line_parse_from(const char *line, size_t len)
 	return from;
 }
 
-static bool is_at_or_below(const char *path, size_t len, const char *top,
-			   size_t top_len)
-{
-	return len >= top_len && memcmp(path, top, top_len) == 0 &&
-	       (len == top_len || path[top_len] == '/');
-}
-
 bool event_affects(const struct event *event, const char *path, size_t len)
 {
 	if (len == 0 || (len == 1 && path[0] == '.') ||
-	    is_at_or_below(event->path, event->path_len, path, len)) {
+	    is_subpath(event->path, event->path_len, path, len)) {
 		return true;
 	}
 	if (event->op == EVENT_MODIFY) {
 		return event->path_len == 1 && event->path[0] == '.';
 	}
 	return (event->op == EVENT_MOVED_FROM || event->op == EVENT_MOVED_TO) &&
-	       is_at_or_below(path, len, event->path, event->path_len);
+	       is_subpath(path, len, event->path, event->path_len);
 }

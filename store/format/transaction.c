@@ -11,6 +11,7 @@
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/subpath.h"
 #include "store/format/command.h"
 #include "store/format/expiry.h"
 #include "store/format/reserved.h"
@@ -157,12 +158,8 @@ static int check_path(const struct transaction_step *step, struct err *err)
 static bool overlap(const struct transaction_step *a,
 		    const struct transaction_step *b)
 {
-	const struct transaction_step *longer =
-		a->path_len > b->path_len ? a : b;
-	const size_t len = MIN(a->path_len, b->path_len);
-
-	return memcmp(a->path, b->path, len) == 0 &&
-	       (longer->path_len == len || longer->path[len] == '/');
+	return is_subpath(a->path, a->path_len, b->path, b->path_len) ||
+	       is_subpath(b->path, b->path_len, a->path, a->path_len);
 }
 
 bool transaction_allows_xattr(const char *name, size_t len)

@@ -8,6 +8,7 @@
 
 #include "fs/config/option_table.h"
 #include "store/base/check.h"
+#include "store/format/value.h"
 
 enum { TEXT_MAX = OPTIONS_PATH_MAX + 16, ORIGIN_COLUMN = 44 };
 
@@ -35,31 +36,6 @@ static const char *format_origin(const struct options *o, size_t i,
 		break;
 	}
 	return buf;
-}
-
-static void format_size(uint64_t bytes, char buf[TEXT_MAX])
-{
-	static const char *const units[] = {"", "KiB", "MiB", "GiB", "TiB"};
-	size_t i = 0;
-
-	while (bytes != 0 && bytes % 1024 == 0 && i + 1 < ARRAY_SIZE(units)) {
-		bytes /= 1024;
-		i++;
-	}
-	(void)snprintf(buf, TEXT_MAX, "%" PRIu64 "%s", bytes, units[i]);
-}
-
-static void format_duration(uint64_t ms, char buf[TEXT_MAX])
-{
-	const uint64_t day_ms = UINT64_C(24) * 3600 * 1000;
-
-	if (ms != 0 && ms % day_ms == 0) {
-		(void)snprintf(buf, TEXT_MAX, "%" PRIu64 "d", ms / day_ms);
-	} else if (ms % 1000 == 0) {
-		(void)snprintf(buf, TEXT_MAX, "%" PRIu64 "s", ms / 1000);
-	} else {
-		(void)snprintf(buf, TEXT_MAX, "%" PRIu64 "ms", ms);
-	}
 }
 
 static void format_mount_options(const struct options *o, char buf[TEXT_MAX])
@@ -98,16 +74,16 @@ static const char *format_value(const struct options *o,
 			.words[settings_get(&o->modes, spec->setting, 0)];
 	case KIND_TIMER:
 	case KIND_DURATION:
-		format_duration(*(const unsigned *)field, buf);
+		format_duration(*(const unsigned *)field, buf, TEXT_MAX);
 		break;
 	case KIND_PERIOD:
-		format_duration(*(const uint64_t *)field, buf);
+		format_duration(*(const uint64_t *)field, buf, TEXT_MAX);
 		break;
 	case KIND_SIZE:
 		if (*(const uint64_t *)field < spec->min) {
 			return OPTION_AUTO;
 		}
-		format_size(*(const uint64_t *)field, buf);
+		format_size(*(const uint64_t *)field, buf, TEXT_MAX);
 		break;
 	case KIND_COUNT:
 		(void)snprintf(buf, TEXT_MAX, "%" PRIu64,

@@ -62,3 +62,10 @@ int parse_timeout(const char *text, uint64_t *out_ms);
  * either case.
  */
 int parse_size(const char *text, uint64_t *out_bytes);
+
+/*
+ * These write a value in the largest unit that divides it, such as "90s" or
+ * "1GiB". The parsers above read it back exactly.
+ */
+void format_duration(uint64_t ms, char *out, size_t size);
+void format_size(uint64_t bytes, char *out, size_t size);

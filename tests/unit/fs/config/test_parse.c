@@ -115,6 +115,23 @@ TEST(sizes_count_in_powers_of_1024)
 	assert_int_equal(size_of("0.0001K"), 1);
 }
 
+TEST(values_are_formatted_in_the_largest_exact_unit)
+{
+	static const char *const times[] = {"0s", "1500ms", "90s", "1m",
+					    "1h", "36h",    "14d"};
+	static const char *const sizes[] = {"0", "1025", "1536MiB", "1024TiB"};
+	char text[32];
+
+	for (size_t i = 0; i < ARRAY_SIZE(times); i++) {
+		format_duration(duration(times[i]), text, sizeof(text));
+		assert_string_equal(text, times[i]);
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(sizes); i++) {
+		format_size(size_of(sizes[i]), text, sizeof(text));
+		assert_string_equal(text, sizes[i]);
+	}
+}
+
 TEST(invalid_sizes_are_rejected)
 {
 	static const char *const texts[] = {

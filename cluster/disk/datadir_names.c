@@ -136,8 +136,8 @@ static bool is_leftover(const struct datadir *d, const char *name)
 static bool is_old_state(const struct datadir *d, const char *name)
 {
 	static const char *const names[] = {
-		ADDRESS,   ORIGIN,    "applied",    "compared",
-		"members", "damaged", "quarantine", DATADIR_LOCAL_ADDRESS,
+		ADDRESS,   ORIGIN,    "applied",          "compared",
+		"members", "damaged", DATADIR_QUARANTINE, DATADIR_LOCAL_ADDRESS,
 	};
 
 	return is_listed(name, names, ARRAY_SIZE(names)) ||
@@ -189,4 +189,9 @@ int datadir_remove_files(const struct datadir *d, enum datadir_files which,
 	}
 	(void)closedir(dir);
 	return rv;
+}
+
+void datadir_quarantine_marker(const char *dir, char out[DATADIR_MARKER_MAX])
+{
+	(void)snprintf(out, DATADIR_MARKER_MAX, "%s/" DATADIR_QUARANTINE, dir);
 }

@@ -184,13 +184,12 @@ static int verify_database(struct parts *parts, struct err *err)
  */
 static int verify_not_quarantined(struct parts *parts, struct err *err)
 {
-	char path[DATADIR_PATH_MAX + sizeof("/quarantine")];
+	char path[DATADIR_MARKER_MAX];
 	char text[ERR_TEXT_MAX];
 	const char *reason;
 	int rv;
 
-	(void)snprintf(path, sizeof(path), "%s/quarantine",
-		       parts->datadir.path);
+	datadir_quarantine_marker(parts->datadir.path, path);
 	rv = file_read_text(path, text, sizeof(text));
 	if (rv == -ENOENT) {
 		return 0;

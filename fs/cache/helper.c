@@ -10,7 +10,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/prctl.h>
@@ -20,48 +19,43 @@
 #include <unistd.h>
 
 #include "store/base/check.h"
+#include "store/base/process.h"
 #include "store/base/thread.h"
 
 enum { EXIT_TIMEOUT_MS = 1000 };
 
-/* Leaves the new process only `socket_fd`, and no directory of the daemon. */
-static void add_actions(posix_spawn_file_actions_t *actions, int socket_fd)
-{
-	CHECK(posix_spawn_file_actions_adddup2(actions, socket_fd,
-					       STDIN_FILENO) == 0);
-	CHECK(posix_spawn_file_actions_addclosefrom_np(actions,
-						       STDOUT_FILENO) == 0);
-	CHECK(posix_spawn_file_actions_addopen(actions, STDOUT_FILENO,
-					       "/dev/null", O_WRONLY, 0) == 0);
-	CHECK(posix_spawn_file_actions_adddup2(actions, STDOUT_FILENO,
-					       STDERR_FILENO) == 0);
-	CHECK(posix_spawn_file_actions_addchdir_np(actions, "/") == 0);
-}
-
-/* Runs /proc/self/exe, which stays our version after a package upgrade. */
+/*
+ * Runs /proc/self/exe, which stays our version after a package upgrade. The new
+ * process gets only `socket_fd`, and no directory of the daemon.
+ */
 static int spawn(struct helper *helper, int socket_fd)
 {
-	char *const argv[] = {(char *)helper->name, NULL};
-	posix_spawn_file_actions_t actions;
-	posix_spawnattr_t attr;
+	const int null_fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
 	sigset_t signals;
+	const struct process process = {
+		.argv = (const char *const[]){helper->name, NULL},
+		.path = "/proc/self/exe",
+		.directory = "/",
+		.blocked = &signals,
+		.fds = {{socket_fd, STDIN_FILENO},
+			{null_fd, STDOUT_FILENO},
+			{null_fd, STDERR_FILENO}},
+		.fds_n = 3,
+		.closes_other_fds = true,
+	};
 	pid_t pid;
 	int rv;
 
-	CHECK(posix_spawn_file_actions_init(&actions) == 0);
-	add_actions(&actions, socket_fd);
+	if (null_fd < 0) {
+		return -errno;
+	}
 	(void)sigfillset(&signals);
-	CHECK(posix_spawnattr_init(&attr) == 0);
-	CHECK(posix_spawnattr_setsigmask(&attr, &signals) == 0);
-	CHECK(posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSIGMASK) == 0);
-	rv = posix_spawn(&pid, "/proc/self/exe", &actions, &attr, argv,
-			 environ);
+	rv = process_start(&process, &pid);
 	if (rv == 0) {
 		atomic_store(&helper->pid, pid);
 	}
-	(void)posix_spawnattr_destroy(&attr);
-	(void)posix_spawn_file_actions_destroy(&actions);
-	return -rv;
+	(void)close(null_fd);
+	return rv;
 }
 
 static int receive(struct helper *helper, int *out)

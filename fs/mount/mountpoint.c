@@ -22,7 +22,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
-#include <spawn.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -43,6 +42,7 @@
 #include "fs/mount/mountinfo.h"
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
+#include "store/base/process.h"
 #include "store/base/thread.h"
 
 #ifndef MOVE_MOUNT_BENEATH
@@ -136,14 +136,13 @@ static int get_mode(const char *path, mode_t *out)
  */
 static void run_fusermount(const char *path)
 {
-	char *const argv[] = {
-		(char *)"fusermount3", (char *)"-u", (char *)"-z", (char *)"-q",
-		(char *)"--",          (char *)path, NULL};
+	const char *const argv[] = {"fusermount3", "-u", "-z", "-q",
+				    "--",          path, NULL};
 	uint64_t deadline_ms = clock_ms() + FUSERMOUNT_TIMEOUT_MS;
 	const struct timespec pause = {.tv_nsec = 20L * 1000 * 1000};
 	pid_t pid;
 
-	if (posix_spawnp(&pid, argv[0], NULL, NULL, argv, environ) != 0) {
+	if (process_start(&(struct process){.argv = argv}, &pid) != 0) {
 		return;
 	}
 	/* The exit status is ignored: callers can check the mount itself. */

@@ -24,6 +24,9 @@ int process_start(const struct process *p, pid_t *pid)
 		CHECK(posix_spawn_file_actions_adddup2(&actions, p->fds[i].ours,
 						       p->fds[i].its) == 0);
 	}
+	CHECK(!p->closes_other_fds ||
+	      posix_spawn_file_actions_addclosefrom_np(&actions,
+						       STDERR_FILENO + 1) == 0);
 	CHECK(p->directory == NULL || posix_spawn_file_actions_addchdir_np(
 					      &actions, p->directory) == 0);
 	if (p->blocked != NULL) {

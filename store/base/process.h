@@ -19,6 +19,7 @@ struct process {
 		int its;
 	} fds[4];
 	unsigned fds_n;
+	bool closes_other_fds; /* It gets no descriptor above stderr. */
 };
 
 /* Errors: those of posix_spawn(3). The caller waits for *pid. */

@@ -100,6 +100,20 @@ int file_read_checksummed(const char *path, char *out, size_t size)
 	return rv;
 }
 
+int file_write_all(int fd, const void *buf, size_t n)
+{
+	for (size_t done = 0; done < n;) {
+		const ssize_t len =
+			write(fd, (const char *)buf + done, n - done);
+
+		if (len < 0) {
+			return -errno;
+		}
+		done += (size_t)len;
+	}
+	return 0;
+}
+
 int file_write_with(file_pwrite_fn call, int fd, const void *buf, size_t n,
 		    uint64_t offset)
 {

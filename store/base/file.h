@@ -49,6 +49,12 @@ size_t file_add_checksum(char *text, size_t size, size_t len);
 /* Writes all n bytes. Errors: -ENOSPC, -EIO... */
 int file_write(int fd, const void *buf, size_t n, uint64_t offset);
 
+/*
+ * Writes all n bytes at the descriptor's position. Unlike file_write(), it
+ * fails with -EINTR: an interrupted write to a mount may have taken effect.
+ */
+int file_write_all(int fd, const void *buf, size_t n);
+
 /* Like file_write(), with a substitute for pwrite(2). */
 typedef ssize_t (*file_pwrite_fn)(int fd, const void *buf, size_t n,
 				  off_t offset);

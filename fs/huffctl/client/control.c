@@ -18,6 +18,7 @@
 #include "fs/huffctl/client/spool.h"
 #include "fs/huffctl/output.h"
 #include "store/base/check.h"
+#include "store/base/file.h"
 #include "store/format/transaction.h"
 #include "store/format/version.h"
 
@@ -319,21 +320,6 @@ bool control_is_denied(const char *mount, const char *file)
 					     .run = open_to_write}) == -EACCES;
 }
 
-/* Continues after a short write, so that the next write reports the error. */
-static int write_all(int fd, const char *text, size_t left)
-{
-	while (left > 0) {
-		ssize_t n = write(fd, text, left);
-
-		if (n < 0) {
-			return -errno;
-		}
-		text += n;
-		left -= (size_t)n;
-	}
-	return 0;
-}
-
 /*
  * Writes a document for .txn, with $SUDO_USER added as the key "claim". The
  * document must be an object with at least one key.
@@ -346,13 +332,13 @@ static int write_claiming(int fd, const char *text)
 	int rv;
 
 	if (user == NULL || !transaction_is_claim(user, strlen(user))) {
-		return write_all(fd, text, strlen(text));
+		return file_write_all(fd, text, strlen(text));
 	}
 	claim = json_dumps(json_pack("{s:s}", "claim", user), JSON_COMPACT);
 	CHECK(claim != NULL); /* Exit frees it. */
 	claim[0] = ',';
-	rv = write_all(fd, text, (size_t)(end - text));
-	return rv != 0 ? rv : write_all(fd, claim, strlen(claim));
+	rv = file_write_all(fd, text, (size_t)(end - text));
+	return rv != 0 ? rv : file_write_all(fd, claim, strlen(claim));
 }
 
 static int read_first_inode(int fd, uint64_t *out)
@@ -386,7 +372,7 @@ static int write_file(const char *mount, const struct control_change *change,
 				     : fd;
 	}
 	rv = change->claims ? write_claiming(fd, text)
-			    : write_all(fd, text, strlen(text));
+			    : file_write_all(fd, text, strlen(text));
 	if (rv == 0 && change->out != NULL) {
 		rv = read_first_inode(fd, change->out);
 	}

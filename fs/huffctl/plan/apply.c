@@ -18,8 +18,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <openssl/evp.h>
-
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/output.h"
 #include "fs/huffctl/plan/recheck.h"
@@ -239,9 +237,8 @@ static int fill_transaction(struct applier *a)
 
 static void put_base64(FILE *f, const char *key, const void *data, size_t len)
 {
-	uint8_t *text = check_malloc((len + 2) / 3 * 4 + 1);
+	char *text = output_base64_text(data, len);
 
-	(void)EVP_EncodeBlock(text, data, (int)len);
 	(void)fprintf(f, ",\"%s_base64\":\"%s\"", key, text);
 	free(text);
 }

@@ -9,7 +9,7 @@
 #   git_and_links  its source has .git, and an absolute link
 #
 # Usage: HUFFLERAFT=DAEMON HUFFCTL=TOOL TOOLS=- tests/integration/lib/isolated.sh \
-#            tests/integration/upgrades/make_deploy_fixture.sh RELEASE
+#            tests/integration/lib/make_deploy_fixture.sh RELEASE
 
 # shellcheck disable=SC2119 # The options of add and once are optional.
 [ "$PPID" != 1 ] || FIXED_WORK=/run/deployments # A deployment stores its paths.

@@ -131,7 +131,7 @@ start_with_witness() {
 	track_pid "$!"
 	poll is_connected 1 3 && poll is_connected 2 3 && install_program "$BUILT"
 }
-# is_cut_off I. An older keeper must not time out during the longer wait.
+# is_cut_off I
 is_cut_off() {
 	configure "$1" "wrong$1" "request-timeout = $WAIT" "election-timeout = 300ms"
 	exits_with 1 "has not regained the quorum" reload "$(pid_of "$1")"
@@ -142,7 +142,6 @@ is_interrupted() {
 	exits_with 1 "stop" reload "$(pid_of "$1")"
 }
 WAIT=$((2 * TIME_FACTOR))s
-[ $# = 0 ] || WAIT=60s
 
 must "two nodes and a witness start" start_with_witness
 check "the leader reloads" reload "$(pid_of 1)"

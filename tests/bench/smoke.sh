@@ -98,6 +98,8 @@ check "run_reload.sh" prints '^leader +[0-9]' run_reload.sh -b "$BUILD" -n 1 \
 	-f 1000 -o inotify,cache=60
 check "run_deploy.sh" prints '^an edit .* ms$' run_deploy.sh -b "$BUILD" -f 100 -n 1
 check "run_mirror.sh" prints '^3 followers .* ms$' run_mirror.sh -b "$BUILD" -f 3 -n 1
+check "run_wide.sh" prints '^\| `revert` of one edit( \| [0-9.,]+){6} \|$' run_wide.sh -b "$BUILD" \
+	-r "$BUILD" -o 'revert. of one|Library'
 check "no file is left behind" rmdir "$TMPDIR"
 
 finish

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "store/base/check.h"
 #include "store/base/hash_table.h"
@@ -141,6 +142,91 @@ void record_cache_add(struct record_cache *cache, uint64_t version,
 	mutex_unlock(&cache->lock);
 }
 
+/* ---- Empty ranges ---------------------------------------------------- */
+
+bool key_bound_set(struct key_bound *bound, const void *key, size_t key_len)
+{
+	bound->len = key_len <= sizeof(bound->bytes) ? key_len : 0;
+	memcpy(bound->bytes, key, bound->len);
+	return bound->len == key_len;
+}
+
+static bool is_below(const void *key, size_t len, const struct key_bound *bound)
+{
+	const int order = memcmp(key, bound->bytes, MIN(len, bound->len));
+
+	return order != 0 ? order < 0 : len < bound->len;
+}
+
+static bool contains(const struct empty_range *range, const void *key,
+		     size_t len)
+{
+	return !is_below(key, len, &range->from) &&
+	       is_below(key, len, &range->to);
+}
+
+bool record_cache_get_range(struct record_cache *cache, uint64_t version,
+			    struct empty_range *range)
+{
+	bool is_known = false;
+
+	mutex_lock(&cache->lock);
+	for (unsigned i = 0; i < cache->ranges_n && !is_known; i++) {
+		const struct empty_range *known = &cache->ranges[i];
+
+		is_known = known->since <= version &&
+			   contains(known, range->from.bytes, range->from.len);
+		if (is_known) {
+			range->to = known->to;
+		}
+	}
+	mutex_unlock(&cache->lock);
+	return is_known;
+}
+
+/* Returns the slot of the range that `range` extends, or else the oldest. */
+static struct empty_range *find_slot(struct record_cache *cache,
+				     const struct empty_range *range)
+	REQUIRES(cache->lock)
+{
+	struct empty_range *oldest = cache->ranges;
+
+	for (unsigned i = 0; i < cache->ranges_n; i++) {
+		struct empty_range *known = &cache->ranges[i];
+
+		if (contains(range, known->from.bytes, known->from.len)) {
+			return known;
+		}
+		if (known->since < oldest->since) {
+			oldest = known;
+		}
+	}
+	return cache->ranges_n < RECORD_CACHE_RANGES
+		       ? &cache->ranges[cache->ranges_n++]
+		       : oldest;
+}
+
+void record_cache_add_range(struct record_cache *cache,
+			    const struct empty_range *range)
+{
+	mutex_lock(&cache->lock);
+	if (range->since == cache->version && range->since % 2 == 0) {
+		*find_slot(cache, range) = *range;
+	}
+	mutex_unlock(&cache->lock);
+}
+
+/* Ends each range that contains a new key before that key. */
+static void shorten_ranges(struct record_cache *cache, const void *key,
+			   size_t key_len) REQUIRES(cache->lock)
+{
+	for (unsigned i = 0; i < cache->ranges_n; i++) {
+		if (contains(&cache->ranges[i], key, key_len)) {
+			(void)key_bound_set(&cache->ranges[i].to, key, key_len);
+		}
+	}
+}
+
 /* ---- Writing --------------------------------------------------------- */
 
 /* The callbacks of rocksdb_writebatch_iterate() run with the lock held. */
@@ -158,6 +244,7 @@ static void evict_put_cb(void *ctx, const char *key, size_t key_len,
 	(void)bytes;
 	(void)len;
 	evict_cb(ctx, key, key_len);
+	shorten_ranges(ctx, key, key_len);
 }
 
 static void set_missing_cb(void *ctx, const char *key, size_t key_len)
@@ -183,6 +270,7 @@ void record_cache_begin_write(struct record_cache *cache,
 	cache->version++;
 	if (batch == NULL) {
 		shrink(cache, 0);
+		cache->ranges_n = 0;
 	} else {
 		rocksdb_writebatch_iterate(batch, cache, evict_put_cb,
 					   evict_cb);

@@ -15,6 +15,10 @@
  * given only records that have been current since that version, and may add a
  * record only if no write has been in progress since then.
  *
+ * The cache also knows a few ranges without any key. A seek steps over each
+ * deleted key until a compaction removes it, so a queue whose first name is
+ * listed and removed would take quadratic time.
+ *
  * Thread: any; one write at a time.
  */
 #pragma once
@@ -29,6 +33,20 @@
 enum {
 	/* Enough for an inode with inline contents; excludes full blocks. */
 	RECORD_CACHE_VALUE_MAX = 2560,
+	RECORD_CACHE_RANGES = 16,
+	RECORD_CACHE_BOUND_MAX = 320, /* Enough for a directory entry's key. */
+};
+
+struct key_bound {
+	size_t len;
+	uint8_t bytes[RECORD_CACHE_BOUND_MAX];
+};
+
+/* No key has been at least `from` and below `to` since this version. */
+struct empty_range {
+	uint64_t since;
+	struct key_bound from;
+	struct key_bound to;
 };
 
 struct cached_record;
@@ -42,6 +60,8 @@ struct record_cache {
 	_Atomic uint64_t version;
 	struct cached_record *records GUARDED_BY(lock); /* Oldest first. */
 	size_t bytes GUARDED_BY(lock);
+	struct empty_range ranges[RECORD_CACHE_RANGES] GUARDED_BY(lock);
+	unsigned ranges_n GUARDED_BY(lock);
 };
 
 void record_cache_init(struct record_cache *cache, size_t bytes_max,
@@ -61,6 +81,17 @@ int record_cache_get(struct record_cache *cache, uint64_t version,
 void record_cache_add(struct record_cache *cache, uint64_t version,
 		      const void *key, size_t key_len,
 		      const struct db_value *value);
+
+/* Returns false, and sets an empty bound, if the key is too long. */
+bool key_bound_set(struct key_bound *bound, const void *key, size_t key_len);
+
+/* If range->from is in a known range, sets range->to and returns true. */
+bool record_cache_get_range(struct record_cache *cache, uint64_t version,
+			    struct empty_range *range);
+
+/* Offers a range that a seek has found empty at the version range->since. */
+void record_cache_add_range(struct record_cache *cache,
+			    const struct empty_range *range);
 
 /* A NULL `batch` stands for changes to unknown keys, and empties the cache. */
 void record_cache_begin_write(struct record_cache *cache,

@@ -24,6 +24,7 @@
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
+#include "store/base/histogram.h"
 #include "store/base/random.h"
 #include "store/base/thread.h"
 #include "store/db/db_i.h"
@@ -60,6 +61,7 @@ enum {
 	 */
 	RECOVERY_POLL_MS = 1750,
 	RENEWAL_RECORDS = 16 * 1024,
+	SLOW_SEEK_US = 20, /* It may have passed a hundred deleted keys. */
 };
 
 struct db_snapshot {
@@ -72,11 +74,13 @@ struct db_iter {
 	struct db *db;
 	rocksdb_readoptions_t *options;
 	rocksdb_iterator_t *it;
+	uint64_t cache_version;
 	bool has_snapshot;
 	unsigned records; /* Read so far. */
 	bool positioned;
 	bool on_record; /* The current record was already returned. */
 	size_t prefix_len;
+	size_t end_len;   /* 0 if there is no upper bound. */
 	uint8_t *end;     /* Upper bound of the keys with the prefix. */
 	uint8_t prefix[]; /* RocksDB borrows `prefix` and `end`. */
 };
@@ -704,18 +708,19 @@ static struct db_iter *open_iter(struct db *db, rocksdb_readoptions_t *options,
 				 const void *prefix, size_t prefix_len)
 {
 	struct db_iter *iter = check_calloc(1, sizeof(*iter) + 2 * prefix_len);
-	size_t end_len = prefix_len;
 
 	iter->db = db;
+	iter->cache_version = at == NULL ? record_cache_version(&db->records)
+					 : at->cache_version;
 	iter->options = options;
-	iter->prefix_len = prefix_len;
+	iter->prefix_len = iter->end_len = prefix_len;
 	iter->end = iter->prefix + prefix_len;
 	if (prefix_len > 0) {
 		memcpy(iter->prefix, prefix, prefix_len);
-		if (prefix_upper_bound(iter->end, prefix, &end_len)) {
+		if (prefix_upper_bound(iter->end, prefix, &iter->end_len)) {
 			rocksdb_readoptions_set_iterate_upper_bound(
 				iter->options, (const char *)iter->end,
-				end_len);
+				iter->end_len);
 		}
 	}
 	if (at != NULL) {
@@ -753,9 +758,38 @@ void db_iter_close(struct db_iter *iter)
 	free(iter);
 }
 
+/* Offers the cache the range from range->from up to where the seek ended. */
+static void note_empty_range(struct db_iter *iter, struct empty_range *range)
+{
+	const void *end = iter->end;
+	size_t len = iter->end_len;
+	char *message = NULL;
+
+	if (rocksdb_iter_valid(iter->it)) {
+		end = rocksdb_iter_key(iter->it, &len);
+	}
+	rocksdb_iter_get_error(iter->it, &message);
+	if (message == NULL && key_bound_set(&range->to, end, len)) {
+		record_cache_add_range(&iter->db->records, range);
+	}
+	rocksdb_free(message);
+}
+
 void db_iter_seek(struct db_iter *iter, const void *key, size_t key_len)
 {
+	struct empty_range range = {.since = iter->cache_version};
+	const bool fits = key_bound_set(&range.from, key, key_len);
+	const uint64_t start_us = histogram_clock_us();
+
+	if (fits &&
+	    record_cache_get_range(&iter->db->records, range.since, &range)) {
+		key = range.to.bytes;
+		key_len = range.to.len;
+	}
 	rocksdb_iter_seek(iter->it, key, key_len);
+	if (fits && histogram_clock_us() - start_us >= SLOW_SEEK_US) {
+		note_empty_range(iter, &range);
+	}
 	iter->positioned = true;
 	iter->on_record = false;
 }

@@ -267,3 +267,128 @@ TEST(a_snapshot_may_be_opened_during_a_write, FIXTURE)
 	expect(f.snapshot, "k", "old");
 	expect_new();
 }
+
+/* ---- Empty ranges ---------------------------------------------------- */
+
+enum { JOBS = 20000, JOB_KEY_MAX = 16, NO_JOB = -1 };
+
+static void set_jobs(int first, int end, bool exists)
+{
+	struct db_batch *batch = db_batch_new();
+	char key[JOB_KEY_MAX];
+
+	for (int i = first; i < end; i++) {
+		const size_t len = (size_t)snprintf(key, sizeof(key), "q%d", i);
+
+		if (exists) {
+			db_batch_put(batch, key, len, &i, sizeof(i));
+		} else {
+			db_batch_delete(batch, key, len);
+		}
+	}
+	write_batch(batch);
+}
+
+static int first_job(const struct db_snapshot *at)
+{
+	struct db_iter *iter = db_iter_open(f.db, at, "q", 1);
+	struct db_record record;
+	const int rv = db_iter_next(iter, &record, NULL);
+	int job = NO_JOB;
+
+	assert_true(rv >= 0);
+	if (rv > 0) {
+		memcpy(&job, record.value, sizeof(job));
+	}
+	db_iter_close(iter);
+	return job;
+}
+
+/* Leaves the job 2 * JOBS, after JOBS deleted ones. */
+static void work_off_queue(void)
+{
+	set_jobs(JOBS, 2 * JOBS + 1, true);
+	set_jobs(JOBS, 2 * JOBS, false);
+}
+
+static uint64_t deleted_keys_passed(int wanted_job)
+{
+	rocksdb_perfcontext_t *counters = rocksdb_perfcontext_create();
+	struct db_iter *iter = db_iter_open(f.db, NULL, "q", 1);
+	uint64_t n;
+
+	rocksdb_set_perf_level(rocksdb_enable_count);
+	rocksdb_perfcontext_reset(counters);
+	assert_int_equal(db_iter_next(iter, &(struct db_record){0}, NULL),
+			 wanted_job != NO_JOB);
+	n = rocksdb_perfcontext_metric(counters,
+				       rocksdb_internal_delete_skipped_count);
+	rocksdb_perfcontext_destroy(counters);
+	db_iter_close(iter);
+	assert_int_equal(first_job(NULL), wanted_job);
+	return n;
+}
+
+TEST(deleted_keys_are_passed_once, FIXTURE)
+{
+	work_off_queue();
+	assert_int_equal(deleted_keys_passed(2 * JOBS), JOBS);
+	put("r", "elsewhere");
+	assert_int_equal(deleted_keys_passed(2 * JOBS), 0);
+	set_jobs(2 * JOBS, 2 * JOBS + 1, false);
+	assert_int_equal(deleted_keys_passed(NO_JOB), 1);
+}
+
+TEST(a_key_in_an_empty_range_is_found, FIXTURE)
+{
+	work_off_queue();
+	assert_int_equal(first_job(NULL), 2 * JOBS);
+	set_jobs(2 * JOBS - 1, 2 * JOBS, true);
+	assert_int_equal(first_job(NULL), 2 * JOBS - 1);
+	set_jobs(JOBS, JOBS + 1, true);
+	assert_int_equal(first_job(NULL), JOBS);
+}
+
+TEST(a_key_beside_a_range_deletion_is_found, FIXTURE)
+{
+	struct db_batch *batch = db_batch_new();
+	const int job = 7;
+
+	work_off_queue();
+	assert_int_equal(first_job(NULL), 2 * JOBS);
+	db_batch_delete_range(batch, "a", "b", 1);
+	db_batch_put(batch, "q", 1, &job, sizeof(job));
+	write_batch(batch);
+	assert_int_equal(first_job(NULL), job);
+}
+
+TEST(an_older_snapshot_gets_no_empty_range, FIXTURE)
+{
+	set_jobs(JOBS, JOBS + 1, true);
+	open_snapshot();
+	work_off_queue();
+	assert_int_equal(first_job(NULL), 2 * JOBS);
+	assert_int_equal(first_job(f.snapshot), JOBS);
+}
+
+TEST(an_older_snapshot_adds_no_empty_range, FIXTURE)
+{
+	work_off_queue();
+	open_snapshot();
+	set_jobs(JOBS, JOBS + 1, true);
+	assert_int_equal(first_job(f.snapshot), 2 * JOBS);
+	assert_int_equal(first_job(NULL), JOBS);
+}
+
+static void expect_last_job(void)
+{
+	assert_int_equal(first_job(NULL), 2 * JOBS);
+}
+
+TEST(a_seek_during_a_write_adds_no_empty_range, FIXTURE)
+{
+	work_off_queue();
+	f.before_write = expect_last_job;
+	set_jobs(JOBS, JOBS + 1, true);
+	assert_int_equal(first_job(NULL), JOBS);
+}

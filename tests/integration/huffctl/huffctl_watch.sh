@@ -220,6 +220,20 @@ check "without a gap" not grep gap "$WORK/ro.out"
 background ro_from "$HUFFCTL" watch --from "$(revision)" "$M2/ro"
 check "resuming there gives a gap" prints ro_from "^$(revision) gap read-only$"
 
+# Each read of the daemon is a wake-up of the watcher. At most one fits into 30 ms.
+is_woken_seldom() {
+	reads='/fuse_ops_total\{op="read"/ { n += $2 } END { print n + 0 }'
+	before=$(limit awk "$reads" "$M1/.metrics") start_ms=$(now_ms)
+	change 'for i in $(seq 300); do echo "$i" >unrelated; done' &&
+		woken=$(($(limit awk "$reads" "$M1/.metrics") - before)) && echo "$woken reads" &&
+		[ "$woken" -le $((10 + ($(now_ms) - start_ms) / 30 * $1)) ]
+}
+watch calm "$M1/calm"
+check "a watcher of a quiet path starts" eval 'change "touch calm" && prints calm "create calm"'
+check "changes elsewhere wake it seldom" is_woken_seldom "$(pgrep -cf "huffctl watch.* $M1")"
+check "it reports the next change" eval 'change "rm calm" && prints calm "delete calm"'
+check "it ends" ends_on calm TERM 143
+
 [ "${1:-}" != no_quorum ] || test_no_quorum
 
 # No signal ends a request that the daemon has accepted, as during a reconnect.

@@ -8,6 +8,9 @@
  *   worker, queue  write_start()  proposes it, as a WRITE does
  *   apply, loop    write_done()   posts copy_next() or copy_end()
  *
+ * A copy of several parts leaves out the zeros at the ends of each part, if
+ * they lie beyond the target's end. It so keeps the holes of a sparse file.
+ *
  * A long copy is not cut short unless a signal arrives or a part fails. After a
  * short count, the kernel would limit the next call to the source's cached
  * size, which may be stale.
@@ -17,6 +20,7 @@
  * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "fs/file/deferred.h"
@@ -37,6 +41,7 @@ struct copy {
 	uint64_t from;       /* Offset in the source of the first byte. */
 	size_t len;
 	size_t done;
+	size_t skipped; /* The zeros between `done` and the part. */
 };
 
 static struct copy *copy_of(struct request *r)
@@ -110,8 +115,9 @@ static void write_done(struct request *r, int status)
 		return;
 	}
 	if (status == 0) {
-		c->done += c->io.size;
+		c->done += c->skipped + c->io.size;
 		c->io.offset += c->io.size;
+		c->skipped = 0;
 	}
 	more = status == 0 && c->done < c->len && r->interrupted_ms == 0;
 	/* This thread must not use the database, not even to close a view. */
@@ -133,16 +139,75 @@ static void write_start(struct request *r, int status)
 	}
 }
 
+/*
+ * Returns true if the target ends before the next part. That is known only
+ * after a write, which has shown that this node's copy of the target is
+ * current.
+ */
+static bool is_past_end(struct request *r)
+{
+	struct fs *fs = fs_of(r);
+	struct copy *c = copy_of(r);
+	struct inode inode;
+
+	return c->done > 0 &&
+	       store_getattr(fs->store, NULL, handle_ino(&fs->files, c->target),
+			     &inode) == 0 &&
+	       inode.size <= c->io.offset;
+}
+
+static size_t count_zeros(const uint8_t *bytes, size_t len)
+{
+	static const uint8_t zeros[4096];
+	size_t n = 0;
+
+	while (len - n > sizeof(zeros) &&
+	       memcmp(bytes + n, zeros, sizeof(zeros)) == 0) {
+		n += sizeof(zeros);
+	}
+	while (n < len && bytes[n] == 0) {
+		n++;
+	}
+	return n;
+}
+
+/*
+ * Returns how many of the `len` bytes in r->bytes are to be written now. If
+ * that is 0, it has skipped some zeros. The copy's last byte is never skipped,
+ * because it sets the target's size.
+ */
+static size_t trim_zeros(struct request *r, size_t len)
+{
+	struct copy *c = copy_of(r);
+	const size_t left = c->len - c->done - c->skipped;
+	const bool may_skip = is_past_end(r);
+	const size_t zeros =
+		may_skip ? count_zeros(r->bytes, MIN(len, left - 1)) : 0;
+
+	if (zeros > 0) {
+		c->skipped += zeros;
+		c->io.offset += zeros;
+		return 0;
+	}
+	if (left > COMMAND_DATA_MAX && (may_skip || c->done == 0)) {
+		while (len > 1 && r->bytes[len - 1] == 0) {
+			len--;
+		}
+	}
+	return len;
+}
+
 static void copy_next(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
 	struct copy *c = copy_of(r);
+	const size_t at = c->done + c->skipped;
 	ssize_t n;
 
 	(void)status; /* Always 0. */
 	n = store_read(fs->store, c->view->state,
-		       handle_ino(&fs->files, c->source), c->from + c->done,
-		       r->bytes, MIN(c->len - c->done, COMMAND_DATA_MAX), NULL);
+		       handle_ino(&fs->files, c->source), c->from + at,
+		       r->bytes, MIN(c->len - at, COMMAND_DATA_MAX), NULL);
 	if (n >= 0) {
 		int rv = lock_owner_check_fence(
 			&fs->files,
@@ -154,16 +219,22 @@ static void copy_next(struct request *r, int status)
 	}
 	if (n < 0) {
 		copy_fail(r, (int)n);
-	} else if (n == 0) {
-		copy_end(r, 0);
-	} else {
-		c->io.size = (size_t)n;
-		r->proposal.command = (struct command){
-			.data = r->bytes,
-			.data_len = (uint32_t)n,
-		};
-		write_start(r, 0);
+		return;
 	}
+	if (n == 0) {
+		copy_end(r, 0);
+		return;
+	}
+	c->io.size = trim_zeros(r, (size_t)n);
+	if (c->io.size == 0) {
+		request_post(r, copy_next, 0);
+		return;
+	}
+	r->proposal.command = (struct command){
+		.data = r->bytes,
+		.data_len = (uint32_t)c->io.size,
+	};
+	write_start(r, 0);
 }
 
 /* Clips the copy to the size that the source has in the view, and begins. */

@@ -144,7 +144,7 @@ is_untouched_since() {
 
 # Enters the subtree at $revision. Sets $is_private if a parent keeps other users out.
 enter_subtree() {
-	local path=$mount/.rev/$revision rest=$relative
+	local path=$mount/.rev/0$revision rest=$relative # The zero allows caching.
 
 	if ! cd -P "$path" 2>/dev/null; then
 		read_revision

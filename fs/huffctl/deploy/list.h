@@ -90,6 +90,9 @@ uint64_t item_hash(const struct item *it, int root, const char *path);
 uint64_t item_copy(const struct item *it, int root, const char *path,
 		   const char *to);
 
+/* Like item_copy(), from a descriptor; for a link, one with O_PATH. */
+uint64_t item_copy_from(const struct item *it, int from, const char *to);
+
 /*
  * Copies a file of the deployed directory from its open parent. The service may
  * have replaced the file since the scan, so this updates the item. `to` may be

@@ -119,6 +119,7 @@ huffctl_sources = [
   'huffctl/plan/probe.c',
   'huffctl/plan/recheck.c',
   'huffctl/plan/reuse.c',
+  'huffctl/plan/scope.c',
   'huffctl/plan/source.c',
   'huffctl/plan/tar_headers.c',
   'huffctl/plan/values.c',

@@ -10,6 +10,7 @@
 #include "fs/huffctl/plan/admit.h"
 #include "fs/huffctl/plan/planner.h"
 #include "fs/huffctl/plan/probe.h"
+#include "fs/huffctl/plan/scope.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
 
@@ -328,7 +329,7 @@ bool checks_is_live_journal(const char *journal)
 /*
  * Returns when the journal at `path` is live, as words for an error: "now" or
  * "at that revision". Returns NULL if it is not live, or if the plan restores
- * or removes it.
+ * or removes it, or has no need to.
  */
 static const char *find_journal(struct planner *p, const char *path,
 				uint64_t tree)
@@ -336,7 +337,7 @@ static const char *find_journal(struct planner *p, const char *path,
 	const struct source_name *name = source_find(&p->source, path);
 
 	if ((name != NULL && name->file != NULL && !name->file->is_missing) ||
-	    touches_path(p, path)) {
+	    scope_omits(&p->source, path) || touches_path(p, path)) {
 		return NULL;
 	}
 	if (checks_is_live_journal(source_enter(&p->source, tree, path))) {

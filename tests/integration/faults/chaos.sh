@@ -164,17 +164,26 @@ clients_pass() {
 	[ "$(successes read)" -gt "$1" ] && [ "$(successes 'set|append')" -gt "$2" ]
 }
 
-# keep_partition TENTHS: waits that long, and heals the network. In the row "partitions",
-# the cut must first drop packets, and the clients must read and write meanwhile.
+# is_replaced NODE: succeeds if another node leads.
+is_replaced() {
+	# shellcheck disable=SC2046 # A list of words.
+	leader_number $(echo "$ALL" | grep -vx "$1")
+}
+
+# keep_partition TENTHS [LEADER]: waits that long, and heals the network. In the row
+# "partitions", the cut must first drop packets, and the clients must read and write meanwhile.
+# A LEADER that is cut off must be replaced, but other rows also heal during the election.
 keep_partition() {
 	if [ "$ROW" != partitions ]; then
 		pause "$1"
+		[ "$#" = 1 ] || [ "$1" -lt 30 ] || [ "$VOTERS" -lt 3 ] || poll is_replaced "$2" || return 1
 		heal
 		return
 	fi
 	# Each node has two clients, and each may still be completing an earlier operation.
 	reads=$(($(successes read) + 2 * NODES)) writes=$(($(successes 'set|append') + 2 * NODES))
 	pause "$1"
+	[ "$#" = 1 ] || poll is_replaced "$2" || return 1
 	poll has_dropped_packets && poll clients_pass "$reads" "$writes" && heal
 }
 
@@ -189,7 +198,7 @@ fault_alone() {
 			cut "$i" "$j" && cut "$j" "$i"
 		done
 	done
-	keep_partition "$((random + 5))"
+	keep_partition "$((random + 5))" "$node"
 }
 
 fault_one_way() {
@@ -249,7 +258,7 @@ fault_flap() {
 		alone "$node"
 		random 12
 		if [ "$flap" = 1 ]; then
-			keep_partition "$random"
+			keep_partition "$random" "$node"
 		else
 			pause "$random" && heal
 		fi || return 1
@@ -434,7 +443,11 @@ is_linearizable() {
 	timeout -k 1 600 "$TOOLS/history" "$HISTORY"
 }
 check "the history is linearizable" is_linearizable
-echo "# $(tail -n 1 "$OUTPUT")"
+verdict=$(tail -n 1 "$OUTPUT")
+echo "# $verdict"
+# An empty history is linearizable too. The verdict begins with the number of operations.
+check "the clients have read and written" clients_pass "$((ROUNDS * NODES))" "$((ROUNDS * NODES))"
+check "the history has all their reads and writes" test "${verdict%% *}" -ge "$(successes 'read|set|append')"
 for i in $ALL; do
 	check "n$i has every acknowledged write" verifies "$i"
 done

@@ -48,6 +48,7 @@ M1=$WORK/m1 M3=$WORK/m3 D3=$WORK/d3 LOG3=$WORK/n3.log
 SAVED=$WORK/saved # The third node's data at its last stop.
 OLD=$WORK/old     # Its data at the stop before that.
 KEYS=60
+ENTRY= # If set, the text in a log entry at which the corruption aims.
 TRIED=0 BACK=0 REPAIRED=0 REFUSED=0 FOUND_LATE=0
 
 # ---- Writing ----------------------------------------------------------
@@ -184,6 +185,7 @@ path_of() {
 	db=$(database "$1")
 	case $2 in
 	log) fullest "$1" ;;
+	log-entry) (cd "$1" && grep -lF "$ENTRY" log/log-*) | tail -n 1 ;;
 	sst) largest "$1" "./$db/*.sst" ;;
 	manifest) largest "$1" "./$db/MANIFEST-*" ;;
 	rocksdb-current) echo "$db/CURRENT" ;;
@@ -223,7 +225,7 @@ survives_corruption() {
 		python3 "$CORRUPT_FILE" "$SEED" old "$D3/$file" \
 			"$OLD/$(path_of "$OLD" "$kind")" || return 1
 	else
-		python3 "$CORRUPT_FILE" "$SEED" "$mutation" "$D3/$file" &&
+		python3 "$CORRUPT_FILE" "$SEED" "$mutation" "$D3/$file" ${ENTRY:+"$ENTRY"} &&
 			exits_with 1 "$corrupted" diff -rq "$SAVED" "$D3" || return 1
 	fi
 	poll has_written_beyond "$(lines_written)" || return 1
@@ -394,6 +396,17 @@ sys.stdout.buffer.write(random.randbytes(4096))' "$SEED" \
 	done
 	one_round
 	round=$((round + 1))
+done
+
+# The rounds accept any outcome of these two in the log, because they may miss every entry.
+for mutation in flip zero; do
+	[ "${ONLY:-$mutation}" = "$mutation" ] || continue
+	ENTRY="the value for the mutation $mutation"
+	start_third
+	must "it starts again" poll ended_or_serves
+	must "it logs a known value" poll in_shell sh 'echo "$2" >"$1/entry"' "$M3" "$ENTRY"
+	must "it stops" stop_third
+	check_case log-entry "$mutation" refused
 done
 
 : >"$WORK/end"

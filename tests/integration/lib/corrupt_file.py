@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Corrupts a file of a node and prints what it did.
 
-Usage: corrupt_file.py SEED flip|zero|cut FILE [LOW HIGH]
+Usage: corrupt_file.py SEED flip|zero|cut FILE [LOW HIGH | TEXT]
        corrupt_file.py SEED empty|remove FILE
        corrupt_file.py SEED old FILE COPY
 
 The seed selects a non-zero byte between LOW and HIGH per cent of the file, not
-counting trailing zeros. "old" replaces the file with an earlier COPY.
+counting trailing zeros, or a byte of the last copy of TEXT. "old" replaces the
+file with an earlier COPY.
 """
 import os
 import random
@@ -50,8 +51,13 @@ def main():
     else:
         with open(path, "rb") as f:
             data = f.read().rstrip(b"\0")
-        low, high = (int(n) for n in sys.argv[4:6] or (0, 100))
-        low, high = len(data) * low // 100, len(data) * high // 100
+        if len(sys.argv) == 5:
+            text = os.fsencode(sys.argv[4])
+            low = data.rindex(text)
+            high = low + len(text)
+        else:
+            low, high = (int(n) for n in sys.argv[4:6] or (0, 100))
+            low, high = len(data) * low // 100, len(data) * high // 100
         at = rng.choice([i for i in range(low, max(high, low + 1))
                          if data[i] != 0])
         if what == "flip":

@@ -53,9 +53,13 @@ ended() {
 	return "$rv"
 }
 
+is_alive() {
+	not has_ended "$(cat "$WORK/printed.$1.pid")"
+}
+
 # still_waits NAME: expects the program to be alive, and not to have got its lock or result.
 still_waits() {
-	not has_ended "$(cat "$WORK/printed.$1.pid")" && not grep -vx waits "$WORK/printed.$1"
+	is_alive "$1" && not grep -vx waits "$WORK/printed.$1"
 }
 
 signal_node() {
@@ -157,6 +161,7 @@ check "the lock is held until the kill" still_waits waiter
 check "n3 is killed" kill_node_of 3
 check "the waiter gets the lock when the session expires" \
 	printed waiter "waits locked"
+check "the holder has outlived its node" is_alive holder
 launch_node 3
 check "n3 starts again" node_serves 3
 check "its old lock is gone" is locked py try "$WORK/m3/a" flock
@@ -171,6 +176,7 @@ launch_node 3
 check "n3 starts again" node_serves 3
 ! "$UNTIMED" || must "n3 has a new session" limit touch "$WORK/m3/b"
 check "its lock is free" is locked py try "$WORK/m2/b" posix
+check "the second holder has outlived its node" is_alive holder2
 
 if "$SHORT"; then
 	check_paused_holder 3 1

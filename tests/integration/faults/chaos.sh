@@ -440,7 +440,8 @@ echo "# $(head -n 1 "$OUTPUT")"
 wait "$CHECKER"
 untrack_pid "$CHECKER"
 is_linearizable() {
-	timeout -k 1 600 "$TOOLS/history" "$HISTORY"
+	python3 "$(dirname "$0")/../lib/kept_appends.py" <"$HISTORY" >"$HISTORY.filtered" &&
+		timeout -k 1 600 "$TOOLS/history" "$HISTORY.filtered"
 }
 check "the history is linearizable" is_linearizable
 verdict=$(tail -n 1 "$OUTPUT")

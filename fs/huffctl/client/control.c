@@ -175,7 +175,7 @@ int control_report(const char *mount, struct report *out, json_t **json,
 		json_decref(combined);
 		return FAIL_WITH(
 			-EPROTO, err, ERR_EXIT_MISMATCH,
-			"the daemon of %s runs release %s, which is too old for this huffctl; see the upgrade notes",
+			"the daemon of %s runs release %s, which is too old for this huffctl; see the changelog",
 			mount, out->version);
 	}
 	if (json != NULL) {

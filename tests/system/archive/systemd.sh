@@ -66,7 +66,8 @@ check "it needs root" exits_with 1 "as root" \
 check "nothing was enabled" fails_with disabled on 1 systemctl is-enabled huffleraft
 for file in man/man1/huffctl.1 man/man8/huffleraft.8 bash-completion/completions/huffctl \
 	doc/huffleraft/docs/use/keys.md doc/huffleraft/docs/operate/recovery.md \
-	doc/huffleraft/docs/reference/upgrade-notes.md doc/huffleraft/docs/internals/raft.md \
+	doc/huffleraft/CHANGELOG.md doc/huffleraft/docs/reference/consistency.md \
+	doc/huffleraft/docs/internals/raft.md \
 	doc/huffleraft/docs/install.md doc/huffleraft/examples/huffleraft-alerts.yml \
 	doc/huffleraft/examples/load-keys.py; do
 	check "$file is installed" on 1 test -s "/usr/local/share/$file"

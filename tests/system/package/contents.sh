@@ -45,7 +45,7 @@ for file in usr/bin/huffctl sbin/mount.huffleraft sbin/mount.fuse.huffleraft \
 	usr/share/man/man1/huffleraft-mirror.1.gz \
 	usr/share/bash-completion/completions/huffctl \
 	usr/share/man/man1/huffctl.1.gz usr/share/man/man8/huffleraft.8.gz \
-	"$DOC/docs/use/keys.md" "$DOC/docs/reference/upgrade-notes.md" "$DOC/docs/internals/raft.md" \
+	"$DOC/docs/use/keys.md" "$DOC/docs/reference/consistency.md" "$DOC/docs/internals/raft.md" \
 	"$DOC/docs/operate/operations.md" "$DOC/examples/huffleraft.conf" \
 	"$DOC/examples/ansible/roles/huffleraft/tasks/main.yml" "$DOC/examples/load-keys.py" \
 	"$DOC/examples/*.yml" "$DOC/CHANGELOG.md" "$DOC/docs/cluster.svg"; do

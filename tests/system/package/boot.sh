@@ -19,7 +19,7 @@ run() {
 add_service() {
 	printf '%s\n' '[Service]' "ExecStartPre=sh -c '$2'" 'ExecStart=sleep infinity' \
 		'[Install]' WantedBy=multi-user.target | write_file 1 "$UNITS/$1.service" || return
-	[ -z "${3:-}" ] || documented "Services that use the directory" "$3" |
+	[ -z "${3:-}" ] || documented "Make a service wait for the mount" "$3" |
 		write_file 1 "$UNITS/$1.service.d/huffleraft.conf"
 	on 1 systemctl enable "$1"
 }

@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# Runs the README's transcript for three nodes, and the example of huffleraft --help.
-# Only the port numbers are replaced, because a user other than root runs the test
-# without a private network.
+# Runs the transcript for three nodes in CONTRIBUTING.md, and the example of
+# huffleraft --help. Only the port numbers are replaced, because a user other than root
+# runs the test without a private network.
 #
 # Usage: by_hand.sh [DIR]      DIR: programs that the examples find first
 
@@ -45,10 +45,10 @@ printf 'join = 127.0.0.1:1,127.0.0.1:2\nbootstrap-expect = 2\n' >"$WORK/other.co
 mkdir -p "$WORK/checkout/build/fs" "$WORK/tmp"
 ln -s "$HUFFLERAFT" "$WORK/checkout/build/fs/huffleraft"
 
-with_free_ports <"$SOURCE/README.md" >"$WORK/page"
-check "the README's transcript prints what it shows" \
+with_free_ports <"$SOURCE/CONTRIBUTING.md" >"$WORK/page"
+check "the transcript for three nodes prints what it shows" \
 	in_checkout "$SOURCE/tests/integration/lib/transcript.py" "$WORK/page"
-check "the README's transcript leaves no node" leaves_no_node
+check "the transcript for three nodes leaves no node" leaves_no_node
 
 "$HUFFLERAFT" --help | sed '1,/^Example/d' | with_free_ports >"$WORK/example"
 EXAMPLE_PATH=$WORK/checkout/build/fs:$EXAMPLE_PATH

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "fs/cache/revalidate.h"
+#include "fs/file/lock_owner.h"
 #include "store/base/check.h"
 
 struct mapping {
@@ -374,6 +375,14 @@ static void end_first_job(struct mappings *m, int error) REQUIRES(m->lock)
 	DL_APPEND(m->done, job);
 }
 
+/* Returns true if rule 3 must wait. A guess must not last as long as a lock. */
+static bool is_kept_by_lock(struct mappings *m, const struct mapping *file)
+	REQUIRES(m->lock)
+{
+	return file->is_stale && !file->is_guessed &&
+	       lock_owner_any_told(m->page_cache->files, file->ino);
+}
+
 /* Serves the first job, or else the first file that is due. */
 static void serve(struct mappings *m) REQUIRES(m->lock)
 {
@@ -383,6 +392,10 @@ static void serve(struct mappings *m) REQUIRES(m->lock)
 
 	if (job == NULL) {
 		unschedule(m, file);
+		if (is_kept_by_lock(m, file)) {
+			mark_stale(m, file); /* Look again later. */
+			return;
+		}
 	}
 	file->users++;
 	m->is_working = true;

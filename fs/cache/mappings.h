@@ -11,7 +11,9 @@
  *      pages are written back, and stay cached.
  *   2. Before a grant is reported, a stale file is refreshed: it is flushed,
  *      its pages are dropped, and the kernel fetches its size.
- *   3. Without a lock, a stale file is refreshed after MAPPINGS_DELAY_MS.
+ *   3. A stale file is also refreshed after MAPPINGS_DELAY_MS, but not while a
+ *      local program holds a lock on it. LMDB keeps its mutexes in such a file,
+ *      and a reader on another node writes an old copy of their page back.
  *
  * A write-back waits for this daemon, so a helper process (helper.h) starts it,
  * with open(2) and fsync(2). The file may have no name, so the helper finds it

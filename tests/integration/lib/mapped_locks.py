@@ -15,6 +15,7 @@ import struct
 import subprocess
 import sys
 import threading
+import time
 
 from locks import is_busy, lock, opened, until
 
@@ -244,6 +245,19 @@ def no_store_to_the_last_page_is_lost(a, b):
     wait()
     pages.flush()
     equal(get(b + "/k")[PAGE:], struct.pack("QQ", 300, stores))
+
+
+def a_locked_mapping_follows_a_change_only_after_the_unlock(a, b):
+    """LMDB keeps its mutexes in such a file, and its readers store there too."""
+    for kind in KINDS:
+        put(f"{a}/{kind}", b"old")
+        fd, pages = mapped(f"{a}/{kind}")
+        lock(fd, kind, "shared")
+        os.pwrite(opened(f"{b}/{kind}"), b"new", 0)
+        time.sleep(0.5)  # Ten times MAPPINGS_DELAY_MS.
+        equal(pages[:], b"old")
+        lock(fd, kind, "unlock")
+        until(lambda: pages[:] == b"new", 20)
 
 
 def locks_on_one_node_keep_the_pages(a, b):

@@ -31,6 +31,8 @@ can_map "$WORK/m1" || skip_all "this kernel has no shared mappings with direct I
 names=$(sed -n 's/^def \([a-z]*_[a-z_]*\)(a, b).*/\1/p' "$CASES")
 must "the cases are found" test -n "$names"
 for name in $names; do
+	# With both options, raising the events of a write drops the file's pages.
+	case "$name $*" in a_locked_mapping_*inotify,cache*) continue ;; esac
 	check "$(echo "$name" | tr _ ' ')" run_case "$name"
 done
 if [ "$(id -u)" = 0 ]; then

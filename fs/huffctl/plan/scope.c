@@ -13,6 +13,7 @@
 #include "fs/huffctl/client/log_line.h"
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/plan/source.h"
+#include "store/base/check.h"
 #include "store/format/command.h"
 
 enum { DEPTH_MAX = 32 }; /* count_names() leaves deeper directories out. */
@@ -45,7 +46,7 @@ static struct scope *add(struct source *source, const char *path, size_t len)
 	if (s != NULL) {
 		return s;
 	}
-	s = source_allocate(source, sizeof(*s) + len + 1);
+	s = check_calloc(1, sizeof(*s) + len + 1);
 	memcpy(s->path, path, len);
 	if (len > 0) {
 		s->parent = add(source, path,
@@ -82,6 +83,20 @@ static int64_t count_names(int parent, const char *path, int64_t limit,
 	return n;
 }
 
+/*
+ * Returns true if paths below a directory have changed without their own
+ * events. The directory is "modified" if such a path is too long. If it is
+ * exchanged with a file, it is "created" by the last of three events.
+ */
+static bool hides_entries(const struct log_line *line)
+{
+	const enum event_op op = line->watch.event.op;
+
+	return line->type == 'd' &&
+	       (op == EVENT_MOVED_TO || op == EVENT_MODIFY ||
+		(op == EVENT_CREATE && line->last == line->first + 2));
+}
+
 /* Returns false unless the events tell which paths have changed. */
 static bool add_events(struct source *source, FILE *log, uint64_t revision)
 {
@@ -96,14 +111,12 @@ static bool add_events(struct source *source, FILE *log, uint64_t revision)
 
 		s->is_file |= line.type != 'd';
 		s->is_whole |= event->op != EVENT_ATTRIB;
-		/* A directory is "modified" if a path in it is too long. */
-		if (line.type == 'd' && (event->op == EVENT_MOVED_TO ||
-					 event->op == EVENT_MODIFY)) {
+		if (hides_entries(&line)) {
 			return false;
 		}
 		revision = event->revision - 1;
 	}
-	return revision <= source->tree && source->memory <= source->memory_max;
+	return revision <= source->tree;
 }
 
 static bool may_have_links(const char *name)

@@ -11,8 +11,11 @@ need_fuse
 [ "$(id -u)" = 0 ] || skip_all "it needs root"
 FILES=200
 
+EXCHANGE='exchange() { python3 -Sc "import ctypes, os, sys
+sys.exit(ctypes.CDLL(None).renameat2(-100, os.fsencode(sys.argv[1]), -100, os.fsencode(sys.argv[2]), 2))" "$@"; }'
+
 change() {
-	in_shell sh "set -e; cd \"\$1\"; $1" "$MNT/top"
+	in_shell sh "$EXCHANGE; set -e; cd \"\$1\"; $1" "$MNT/top"
 }
 
 requests() {
@@ -45,7 +48,7 @@ paths = "a a/f a/g a/sub a/sub/f b b/f b/new b/sub ../out ../out/f".split()
 for i in range(random.randint(1, 8)):
     print(random.choice(["echo {n} >{0}", "echo {n} >>{0}", "rm -rf {0}", "mkdir -p {0}",
         "mv -T {0} {1}", "ln -fT {0} {1}", "ln -sT x {0}", "chmod 700 {0}", "cp -aT {0} {1}",
-        "setfattr -n user.x -v {n} {0}"]).format(*random.sample(paths, 2), n=i), "|| :")' "$1"
+        "exchange {0} {1}", "setfattr -n user.x -v {n} {0}"]).format(*random.sample(paths, 2), n=i), "|| :")' "$1"
 }
 
 mkdir -p "$WORK/top/a/sub" "$WORK/top/b" "$WORK/top/many"
@@ -55,11 +58,11 @@ must "the node starts" start_node --inotify
 must "the tree is imported" ctl import "$WORK/top" "$MNT/top"
 
 check "an edit is reverted without a look at the other files" restores_cheaply 'echo x >a/sub/f'
-check "so are new and removed entries of a large directory" restores_cheaply \
+check "new and removed entries of a large directory are reverted cheaply" restores_cheaply \
 	'rm many/7; touch many/new; mv many/8 many/9; chmod 700 many'
-check "so are removed, created and replaced directories" restores_cheaply \
+check "removed, created and replaced directories are reverted cheaply" restores_cheaply \
 	'rm -r a b; mkdir -p b/new/deep; echo x >b/new/deep/f; echo x >a'
-check "so is an edit beside changes elsewhere" restores_cheaply \
+check "an edit beside changes elsewhere is reverted cheaply" restores_cheaply \
 	'mkdir ../out; echo x >../out/f; mv ../out/f ../out/g; echo x >b/f'
 check "a renamed directory gets all its entries back" restores 'mv a c; echo x >c/f'
 check "a renamed parent is put back" restores 'mv ../top ../moved; mkdir ../top'
@@ -68,6 +71,11 @@ check "an edit through a link outside is reverted" restores 'echo new >../first;
 must "a file in another directory gets a link inside" change 'ln -f ../out/g a/linked'
 check "such an edit is reverted after its directory was renamed" restores \
 	'mv ../out ../other; echo new >../other/g'
+must "that file gets its link again" change 'ln -f ../other/g a/linked; touch ../file'
+check "such an edit is reverted after its directory was exchanged" restores \
+	'exchange ../file ../other; echo newer >../file/g'
+check "a directory that was exchanged with a file is put back" restores \
+	'echo x >a/sub/f; exchange b/f a'
 must "two files are equal" change 'cp -p a/f a/equal; rm a/linked'
 check "equal files that were linked are separated" restores 'ln -f a/f a/equal'
 

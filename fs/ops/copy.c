@@ -29,7 +29,10 @@
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 
-enum { COPY_BYTES_MAX = 1 << 30 }; /* The reply has a 32-bit count. */
+enum {
+	COPY_BYTES_MAX = 1 << 30, /* The reply has a 32-bit count. */
+	HOLE_BYTES = 16 * 1024,   /* A block of the store. */
+};
 
 /* io.offset and io.size describe the part being written; r->bytes holds it. */
 struct copy {
@@ -156,42 +159,36 @@ static bool is_past_end(struct request *r)
 	       inode.size <= c->io.offset;
 }
 
-static size_t count_zeros(const uint8_t *bytes, size_t len)
+static bool is_hole(const uint8_t bytes[HOLE_BYTES])
 {
-	static const uint8_t zeros[4096];
-	size_t n = 0;
-
-	while (len - n > sizeof(zeros) &&
-	       memcmp(bytes + n, zeros, sizeof(zeros)) == 0) {
-		n += sizeof(zeros);
-	}
-	while (n < len && bytes[n] == 0) {
-		n++;
-	}
-	return n;
+	return bytes[0] == 0 && memcmp(bytes, bytes + 1, HOLE_BYTES - 1) == 0;
 }
 
 /*
  * Returns how many of the `len` bytes in r->bytes are to be written now. If
- * that is 0, it has skipped some zeros. The copy's last byte is never skipped,
+ * that is 0, it has skipped a hole. The copy's last byte is never skipped,
  * because it sets the target's size.
  */
-static size_t trim_zeros(struct request *r, size_t len)
+static size_t trim_holes(struct request *r, size_t len)
 {
 	struct copy *c = copy_of(r);
 	const size_t left = c->len - c->done - c->skipped;
 	const bool may_skip = is_past_end(r);
-	const size_t zeros =
-		may_skip ? count_zeros(r->bytes, MIN(len, left - 1)) : 0;
+	size_t zeros = 0;
 
+	while (may_skip && zeros + HOLE_BYTES <= MIN(len, left - 1) &&
+	       is_hole(r->bytes + zeros)) {
+		zeros += HOLE_BYTES;
+	}
 	if (zeros > 0) {
 		c->skipped += zeros;
 		c->io.offset += zeros;
 		return 0;
 	}
 	if (left > COMMAND_DATA_MAX && (may_skip || c->done == 0)) {
-		while (len > 1 && r->bytes[len - 1] == 0) {
-			len--;
+		while (len > HOLE_BYTES &&
+		       is_hole(r->bytes + len - HOLE_BYTES)) {
+			len -= HOLE_BYTES;
 		}
 	}
 	return len;
@@ -225,9 +222,9 @@ static void copy_next(struct request *r, int status)
 		copy_end(r, 0);
 		return;
 	}
-	c->io.size = trim_zeros(r, (size_t)n);
+	c->io.size = trim_holes(r, (size_t)n);
 	if (c->io.size == 0) {
-		request_post(r, copy_next, 0);
+		request_yield(r, r->interrupted_ms == 0 ? copy_next : copy_end);
 		return;
 	}
 	r->proposal.command = (struct command){

@@ -39,6 +39,7 @@ set_up() {
 	start_three "$2" >"$OUTPUT" 2>&1 || fail "the cluster of $1 does not start"
 	mkdir "$BIN"
 	ln -s "$1/fs/huffctl" "$1"/cluster/libhuffleraft.so.0 "$BIN"
+	# shellcheck disable=SC2119 # Measure the default limits.
 	install_mirror && imitate_ssh
 }
 

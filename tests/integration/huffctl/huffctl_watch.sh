@@ -226,7 +226,7 @@ is_woken_seldom() {
 	before=$(limit awk "$reads" "$M1/.metrics") start_ms=$(now_ms)
 	change 'for i in $(seq 300); do echo "$i" >unrelated; done' &&
 		woken=$(($(limit awk "$reads" "$M1/.metrics") - before)) && echo "$woken reads" &&
-		[ "$woken" -le $((10 + ($(now_ms) - start_ms) / 30 * $1)) ]
+		[ "$woken" -le $((10 + ($(now_ms) - start_ms) * $1 / 30)) ]
 }
 watch calm "$M1/calm"
 check "a watcher of a quiet path starts" eval 'change "touch calm" && prints calm "create calm"'

@@ -45,6 +45,7 @@ struct copy {
 	size_t len;
 	size_t done;
 	size_t skipped; /* The zeros between `done` and the part. */
+	bool fills_holes;
 };
 
 static struct copy *copy_of(struct request *r)
@@ -121,6 +122,12 @@ static void write_done(struct request *r, int status)
 		c->done += c->skipped + c->io.size;
 		c->io.offset += c->io.size;
 		c->skipped = 0;
+	} else if (c->skipped > 0 && (status == -EFBIG || status == -ENOSPC)) {
+		/* A limit lies in the hole. Copy as much of that as fits. */
+		c->io.offset -= c->skipped;
+		c->skipped = 0;
+		c->fills_holes = true;
+		status = 0;
 	}
 	more = status == 0 && c->done < c->len && r->interrupted_ms == 0;
 	/* This thread must not use the database, not even to close a view. */
@@ -173,7 +180,7 @@ static size_t trim_holes(struct request *r, size_t len)
 {
 	struct copy *c = copy_of(r);
 	const size_t left = c->len - c->done - c->skipped;
-	const bool may_skip = is_past_end(r);
+	const bool may_skip = !c->fills_holes && is_past_end(r);
 	size_t zeros = 0;
 
 	while (may_skip && zeros + HOLE_BYTES <= MIN(len, left - 1) &&
@@ -202,9 +209,11 @@ static void copy_next(struct request *r, int status)
 	ssize_t n;
 
 	(void)status; /* Always 0. */
-	n = store_read(fs->store, c->view->state,
-		       handle_ino(&fs->files, c->source), c->from + at,
-		       r->bytes, MIN(c->len - at, COMMAND_DATA_MAX), NULL);
+	n = store_read(
+		fs->store, c->view->state, handle_ino(&fs->files, c->source),
+		c->from + at, r->bytes,
+		MIN(c->len - at, COMMAND_DATA_MAX - at % COMMAND_DATA_MAX),
+		NULL);
 	if (n >= 0) {
 		int rv = lock_owner_check_fence(
 			&fs->files,

@@ -38,7 +38,7 @@ copies_in() {
 
 must "the nodes start" start_cluster 2
 check "a hole takes one write at each end" copies_in 2 $((50 * MIB)) 0
-check "the data between holes is copied" copies_in 4 $((50 * MIB)) 0 \
+check "the data between holes is copied" copies_in 5 $((50 * MIB)) 0 \
 	0 5 $((10 * MIB - 1)) $((10 * MIB)) $((30 * MIB + 4097)) $((50 * MIB - 1))
 check "a copy of one part stays one change" copies_in 1 "$MIB" 0 5
 check "a copy of one more byte is whole" copies $((MIB + 1)) 0 $((MIB - 1))

@@ -94,9 +94,11 @@ check "the returned node uses leases again" uses_leases 1
 
 check "no client has hung or met an unexpected error" stop_clients
 echo "# $(head -n 1 "$OUTPUT")"
-check "the history is linearizable" \
+is_linearizable() {
 	python3 "$(dirname "$0")/../lib/kept_appends.py" <"$HISTORY" >"$HISTORY.filtered" &&
 		timeout -k 1 600 "$TOOLS/history" "$HISTORY.filtered"
+}
+check "the history is linearizable" is_linearizable
 echo "# $(tail -n 1 "$OUTPUT")"
 check "all stop" stop_cluster
 

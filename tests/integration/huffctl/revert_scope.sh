@@ -6,6 +6,7 @@
 # Usage: revert_scope.sh [SEED ROUNDS]
 
 . "$(dirname "$0")/../lib/lib.sh"
+. "$(dirname "$0")/../lib/background_lib.sh"
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "it needs root"
@@ -40,6 +41,16 @@ restores_cheaply() {
 	restores "$1" && echo "$COST requests" && [ "$COST" -lt $((5 * FILES)) ]
 }
 
+# refuses_after SCRIPT LATE: runs LATE when the revert of SCRIPT has read the events.
+refuses_after() {
+	describe >"$WORK/wanted" && revision=$(limit cat "$MNT/.revision") && change "$1" || return
+	background revert strace -f -P "$MNT/.ctl/log" -e inject=close:signal=STOP:when=1 \
+		"$HUFFCTL" revert --yes --to "$revision" "$MNT/top"
+	prints revert "stopped by SIGSTOP" && change "$2" &&
+		kill -CONT "$(sed -n 's/^.pid *\([0-9]*\).*stopped by.*/\1/p' "$WORK/revert.out")" &&
+		exits revert 75 && prints revert "was moved or removed meanwhile"
+}
+
 # random_script SEED: prints some changes, of which many fail.
 random_script() {
 	python3 -c 'import random, sys
@@ -64,6 +75,10 @@ check "removed, created and replaced directories are reverted cheaply" restores_
 	'rm -r a b; mkdir -p b/new/deep; echo x >b/new/deep/f; echo x >a'
 check "an edit beside changes elsewhere is reverted cheaply" restores_cheaply \
 	'mkdir ../out; echo x >../out/f; mv ../out/f ../out/g; echo x >b/f'
+check "a revert refuses if a directory is replaced after it has read the events" \
+	refuses_after 'echo x >a/f' 'mv a ../replaced; mkdir a'
+must "the refused revert is repeated" ctl revert --yes --to "$revision" "$MNT/top"
+check "the replaced directory has all its entries again" eval 'describe | diff "$WORK/wanted" -'
 check "a renamed directory gets all its entries back" restores 'mv a c; echo x >c/f'
 check "a renamed parent is put back" restores 'mv ../top ../moved; mkdir ../top'
 must "a file outside gets a link inside" change 'echo old >../first; ln ../first a/linked'

@@ -163,7 +163,8 @@ struct propose {
 	uint64_t expired_ms; /* When a proposal last timed out, or 0. */
 	bool closed;
 	bool session_open;
-	bool disk_full; /* See propose_set_disk_full(). */
+	bool disk_full;     /* See propose_set_disk_full(). */
+	bool releases_only; /* See propose_set_releases_only(). */
 
 	/* Shared. */
 	_Atomic uint64_t session;      /* Written by the loop. */
@@ -209,6 +210,13 @@ void propose_set_target(struct propose *propose, enum propose_target target,
 
 /* While set, commands that need disk space fail with -ENOSPC. */
 void propose_set_disk_full(struct propose *propose, bool full) ON_LOOP;
+
+/*
+ * While set, new commands fail with -EROFS, except those that release locks. A
+ * connected node keeps its session, so nothing else would free its locks.
+ */
+void propose_set_releases_only(struct propose *propose,
+			       bool releases_only) ON_LOOP;
 
 /*
  * Sets the time since which writes have been unable to make progress, or 0 if

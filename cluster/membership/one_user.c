@@ -98,7 +98,7 @@ int one_user_check(const char *data_dir, struct err *err)
 		} else if (uid != first_uid) {
 			return FAIL_WITH(
 				-EKEYREJECTED, err, ERR_EXIT_USAGE,
-				"members %.100s and %.100s run as different users; " REMEDY,
+				"members %.100s and %.100s run as different users; remove any that you do not know; " REMEDY,
 				first, address);
 		}
 	}

@@ -66,7 +66,7 @@ must "the list of members is saved" poll cp "$WORK/d1/members" "$WORK/members"
 launch_witness --insecure
 check "nodes with insecure admit another user" poll add_witness
 must "the new list is saved" poll grep -F "$(address_of 3)" "$WORK/d1/members"
-check "a reload that would cut off another user is refused" refuses_reload "different users"
+check "a reload that would cut off another user is refused" refuses_reload "different users; remove any"
 cp "$WORK/members" "$WORK/d1/members"
 check "that reload is refused while the saved list lags" refuses_reload "different users"
 echo "insecure = true" >"$WORK/conf"

@@ -119,44 +119,61 @@ void tar_headers_clear(struct tar_headers *h)
 	h->len = 0;
 }
 
-int tar_headers_read(struct tar_headers *h, FILE *input)
+/* Appends the next block that is not all zeros. Returns 1, or 0 at the end. */
+static int skip_end_marks(struct tar_headers *h, FILE *input)
 {
 	static const char zeros[TAR_BLOCK];
+	const char *block = h->blocks + h->len;
 	uint64_t zero_blocks = 0;
 	int rv;
 
-	tar_headers_clear(h);
-	memset(h->blocks, 0, TAR_BLOCK);
-	while ((rv = append(h, input, TAR_BLOCK)) == 0 &&
-	       memcmp(h->blocks, zeros, TAR_BLOCK) == 0) {
+	while ((rv = append(h, input, TAR_BLOCK)) == 0) {
+		if (memcmp(block, zeros, TAR_BLOCK) != 0) {
+			return 1;
+		}
 		zero_blocks++;
-		h->len = 0;
+		h->len -= TAR_BLOCK;
 	}
 	/* Two such blocks end an archive. Without them, it was cut off. */
-	if (rv != 0 && zero_blocks >= 2 && !ferror(input) &&
-	    memcmp(h->blocks, zeros, TAR_BLOCK) == 0) {
+	if (zero_blocks >= 2 && !ferror(input) &&
+	    memcmp(block, zeros, TAR_BLOCK) == 0) {
 		return 0;
 	}
-	while (rv == 0) {
-		char *body = h->blocks + h->len;
-		const char *header = body - TAR_BLOCK;
-		const uint64_t size = octal(header + SIZE_AT, SIZE_LEN);
-		const char type = header[TYPE_AT];
+	return rv;
+}
 
+int tar_headers_read(struct tar_headers *h, FILE *input)
+{
+	bool may_end = true; /* No header so far describes a member. */
+	int rv;
+
+	tar_headers_clear(h);
+	do {
+		const char *header = h->blocks + h->len;
+		uint64_t size;
+		char *body;
+		char type;
+
+		rv = may_end ? skip_end_marks(h, input)
+			     : append(h, input, TAR_BLOCK);
+		if (rv < 0 || (rv == 0 && may_end)) {
+			return rv;
+		}
+		body = h->blocks + h->len;
+		size = octal(header + SIZE_AT, SIZE_LEN);
+		type = header[TYPE_AT];
 		h->body_len = howmany(size, TAR_BLOCK) * TAR_BLOCK;
-		/* The other types describe the member that follows. */
+		/* The other types describe the archive or the next member. */
 		if (type == '\0' || strchr("xXgAKLV", type) == NULL) {
 			h->special_bits = octal(header + MODE_AT, MODE_LEN) &
 					  (S_ISUID | S_ISGID | S_ISVTX);
 			return 1;
 		}
+		may_end &= type == 'g' || type == 'V';
 		rv = append(h, input, h->body_len);
 		if (rv == 0 && strchr("xXg", type) != NULL) {
 			rv = read_pax(h, body, size, type == 'g');
 		}
-		if (rv == 0) {
-			rv = append(h, input, TAR_BLOCK);
-		}
-	}
+	} while (rv == 0);
 	return rv;
 }

@@ -106,6 +106,19 @@ def global_comment():
     assert os.listdir() == ["a"]
 
 
+def without_members():
+    commit = archive(pax_headers={"comment": "as from git archive"})
+    label = archive(member("label", type=b"V"), format=tarfile.GNU_FORMAT)
+    refuses(commit[:3 * tarfile.BLOCKSIZE], b"its end is missing")
+    name = archive(member("a" + TAG))[:2 * tarfile.BLOCKSIZE]
+    refuses(name + archive(), b"not a complete")
+    imports(commit)
+    imports(label)
+    assert not os.listdir()
+    imports(archive(member("a")) + commit + label + archive(member("b")))
+    assert sorted(os.listdir()) == ["a", "b"]
+
+
 def concatenated():
     imports(archive(member("a", size=70000)) + bytes(20 << 20) + archive(member("b")))
     assert sorted(os.listdir()) == ["a", "b"]

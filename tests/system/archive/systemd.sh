@@ -138,6 +138,8 @@ check "a full disk ends an upgrade" exits_with 1 "No space" run 1 \
 check "the failed upgrades have changed no file" is "$BEFORE" installed_on 1
 check "an upgrade asks for a reload" exits_with 0 "until you reload" on 1 /archive/install.sh
 check "it has removed the obsolete file" not on 1 test -e "/${OLD#archive/root/}"
+check "a first installation over a running daemon asks for a reload" exits_with 0 "until you reload" \
+	run 1 'rm /usr/local/share/doc/huffleraft/installed-files; /archive/install.sh'
 check "the daemon was not restarted" is "$PID" pid_on 1
 check "it serves" run 1 'echo two >/mnt/kv/key'
 check "it reloads" on 1 systemctl reload huffleraft

@@ -6,7 +6,8 @@
 add_instance() {
 	printf '%s\n' '[Service]' 'ExecStart=busybox httpd -f -p 8080 -h /srv/web' '[Install]' WantedBy=multi-user.target |
 		write_file "$1" /etc/systemd/system/web.service &&
-		echo "machine$1" | write_file "$1" /srv/web/index.html && on "$1" systemctl enable --now web &&
+		echo "machine$1" | write_file "$1" /srv/web/name && on "$1" cp /srv/web/name /srv/web/index.html &&
+		on "$1" systemctl enable --now web &&
 		echo "10.0.0.$1 machine$1" >>"$WORK/root1/etc/hosts" &&
 		follow_docs "$1" "Register a service" && follow_docs "$1" "$2"
 }

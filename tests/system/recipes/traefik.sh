@@ -10,7 +10,7 @@ need_program traefik
 ROUTES=/var/lib/traefik-routes/web.yml
 
 request() {
-	on 1 curl -s -m 2 -H "Host: www.example.com" localhost
+	on 1 curl -s -m 2 -H "Host: www.example.com" localhost/name
 }
 
 # Prints the different answers to six requests.
@@ -41,6 +41,20 @@ install_traefik() {
 		on 1 systemctl enable --now traefik
 }
 
+# Gives machine 3 a front page that is slow, knows only some host names, and redirects to a missing page.
+complicate_front_page() {
+	write_file 3 /srv/web/cgi-bin/index.cgi <<-'END' &&
+		#!/bin/sh
+		sleep 1.2
+		echo "$REMOTE_ADDR" >>/srv/visitors
+		case $HTTP_HOST in
+		localhost* | www.example.com) printf 'Status: 302 Found\r\nLocation: /missing\r\n\r\n' ;;
+		*) printf 'Status: 400 Bad Request\r\n\r\n' ;;
+		esac
+	END
+		run 3 'chmod +x /srv/web/cgi-bin/index.cgi; rm /srv/web/index.html'
+}
+
 # Removes the directory, although the instances renew their entries meanwhile.
 remove_registry() {
 	BEFORE=$(on 1 cat /mnt/kv/.revision) && poll on 1 rm -rf /mnt/kv/registry
@@ -65,6 +79,10 @@ must "another machine registers its service" add_instance 3 "An entry for Traefi
 check "Traefik finds a new instance after its node's restart" reaches machine3
 must "the first service starts" on 2 systemctl start web
 check "Traefik spreads the requests over both instances" has_both
+must "a front page is slow, checks the host name and redirects" complicate_front_page
+must "Traefik has checked that page twice" poll run 3 '[ "$(grep -cF 10.0.0.1 /srv/visitors)" -ge 2 ]'
+check "Traefik uses an instance that passes the check of its own unit" has_both
+must "the front page is plain again" on 3 cp /srv/web/name /srv/web/index.html
 
 must "an entry has other text than an address" run 2 \
 	'printf "%s\n" "\"}, {{ broken" "registry/web-x.url	http://machine1" >/mnt/kv/registry/web-odd.url'

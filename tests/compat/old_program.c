@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include RELEASE_HEADER
@@ -26,7 +27,7 @@
 
 enum { READY_MS = 60000 };
 
-/* Returns `size` zeroed bytes in front of an inaccessible page, or NULL. */
+/* Returns a zeroed, padded struct in front of an inaccessible page, or NULL. */
 static void *allocate_guarded(size_t size)
 {
 	size_t page = (size_t)sysconf(_SC_PAGESIZE);
@@ -37,7 +38,7 @@ static void *allocate_guarded(size_t size)
 	    mprotect(start + page, page, PROT_NONE) != 0) {
 		return NULL;
 	}
-	return start + page - size;
+	return start + page - roundup(size, sizeof(uint64_t));
 }
 
 int main(int argc, char **argv)
@@ -61,7 +62,11 @@ int main(int argc, char **argv)
 	}
 	rv = huffle_wait(node, READY_MS);
 	huffle_status(node, status);
-#ifndef UNSIZED
+#ifdef UNSIZED
+	if (status->cluster_version != 0) {
+		printf("padding changed, ");
+	}
+#else
 	if (status->newest_version == 0 || status->is_learner != 0) {
 		printf("wrong status, ");
 	}

@@ -1,12 +1,13 @@
 /*
  * Replaces getaddrinfo(3) and freeaddrinfo(3) for the name NAMES_FAKE.
  *
- * Thread: any, but names_fake_set() must not run during a lookup.
+ * Thread: any. An abandoned lookup can outlive the test that started it.
  */
 #include <arpa/inet.h>
 #include <dlfcn.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -25,6 +26,7 @@ struct made {
 	struct sockaddr_in address;
 };
 
+static pthread_mutex_t set_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct in_addr set[ADDRESSES_MAX];
 static size_t set_n;
 
@@ -33,10 +35,12 @@ void names_fake_set(const char *const *addresses, size_t n)
 	size_t i;
 
 	CHECK(n <= ADDRESSES_MAX);
+	CHECK(pthread_mutex_lock(&set_mutex) == 0);
 	for (i = 0; i < n; i++) {
 		CHECK(inet_pton(AF_INET, addresses[i], &set[i]) == 1);
 	}
 	set_n = n;
+	CHECK(pthread_mutex_unlock(&set_mutex) == 0);
 }
 
 static struct addrinfo *make(const char *service, size_t i)
@@ -77,16 +81,15 @@ VISIBLE int getaddrinfo(const char *restrict name, const char *restrict service,
 	if ((hints->ai_flags & AI_NUMERICHOST) != 0) {
 		return EAI_NONAME;
 	}
-	if (set_n == 0) {
-		return EAI_AGAIN;
-	}
+	CHECK(pthread_mutex_lock(&set_mutex) == 0);
 	for (i = set_n; i > 0; i--) {
 		struct addrinfo *info = make(service, i - 1);
 
 		info->ai_next = *found;
 		*found = info;
 	}
-	return 0;
+	CHECK(pthread_mutex_unlock(&set_mutex) == 0);
+	return *found != NULL ? 0 : EAI_AGAIN;
 }
 
 VISIBLE void freeaddrinfo(struct addrinfo *found)

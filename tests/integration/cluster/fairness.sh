@@ -5,7 +5,7 @@
 # a snapshot.
 #
 # Usage: fairness.sh [MEBIBYTES]
-#   MEBIBYTES  the amount for each of the 24 writers
+#   MEBIBYTES  the amount for each writer beside the slow node; the 24 later writers get half
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -62,6 +62,8 @@ head -c "${1:-80}M" /dev/urandom >"$WORK/value"
 must "three nodes start" start_cluster 3
 check "writes succeed while one node is slow" write_beside_a_slow_node
 check "the slow node needs no snapshot" not grep checkpoint- "$WORK/n3.log"
+# The nodes share one tmpfs, on which the full amount would need about 11 GiB.
+truncate -s "$((${1:-80} / 2))M" "$WORK/value"
 check "no call fails" all_make_progress
 check "all values are complete" \
 	limit diff --from-file "$WORK/value" "$WORK"/m2/[1-3].[1-8]

@@ -208,16 +208,16 @@ must "the watch has finished its run" poll has_compared
 must "the watch ends" ends_on watch KILL 137
 
 # Root starts the guide's command in the background of a terminal. The script notes its own terminals.
-# On any terminal, a program such as git would wait in a pager.
+# On any terminal, a program such as git would wait in a pager, unless that is cat.
 cat >"$WORK/user/probe" <<'END'
 echo "$(ps -o tty= -p $$) $(readlink /proc/$$/fd/0 /proc/$$/fd/1 /proc/$$/fd/2 | xargs)" >>"$0.terminals"
-[ -t 0 ] || [ -t 1 ] || echo probed
+[ "$(git -C / -c core.pager=less var GIT_PAGER) $PAGER" != "cat cat" ] || echo probed
 END
 watch_command=$(grep -o 'huffctl watch [^`]*runuser[^`]*' "$WORK/with_quorum" |
 	sed "s,-u app,-u nobody,; s,~app/update,$WORK/user/probe,")
 background terminal env PATH="$WORK:$PATH:/usr/sbin:/sbin" SHELL=/bin/bash script -qec \
 	"set -m; tty >$WORK/tty; $watch_command & until [ -e $WORK/done ]; do sleep 0.05; done; kill %1; wait" /dev/null
-check "the guide's runuser starts the script in the background, without a terminal" prints terminal probed
+check "the guide's runuser starts the script in the background, without a pager" prints terminal probed
 must "an instance renews its key" ctl put "$WORK/m2/app/web/one" 10.0.0.1:80 --ttl 1h
 check "the guide's runuser starts the script again after a change" poll is 2 grep -c probed "$WORK/terminal.out"
 check "the guide's runuser keeps root's terminal from the script" \

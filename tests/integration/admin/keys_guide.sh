@@ -210,6 +210,10 @@ must "the watch ends" ends_on watch KILL 137
 # Root starts the guide's command in the background of a terminal. The script notes its own terminals.
 # On any terminal, a program such as git would wait in a pager, unless that is cat.
 cat >"$WORK/user/probe" <<'END'
+trap '' HUP
+if [ ! -e "$0.terminals" ]; then
+	(until [ -e "$0.again" ]; do sleep 0.05; done && : >"$0.survived") >/dev/null 2>&1 &
+fi
 echo "$(ps -o tty= -p $$) $(readlink /proc/$$/fd/0 /proc/$$/fd/1 /proc/$$/fd/2 | xargs)" >>"$0.terminals"
 [ "$(git -C / -c core.pager=less var GIT_PAGER) $PAGER" != "cat cat" ] || echo probed
 END
@@ -222,6 +226,8 @@ must "an instance renews its key" ctl put "$WORK/m2/app/web/one" 10.0.0.1:80 --t
 check "the guide's runuser starts the script again after a change" poll is 2 grep -c probed "$WORK/terminal.out"
 check "the guide's runuser keeps root's terminal from the script" \
 	lacks "$(sed 's,/dev/,,' "$WORK/tty")\\>" cat "$WORK/user/probe.terminals"
+: >"$WORK/user/probe.again"
+check "a background program outlives a script that ignores SIGHUP" poll test -e "$WORK/user/probe.survived"
 : >"$WORK/done"
 must "root's shell ends" exits terminal 0
 

@@ -183,6 +183,16 @@ static bool is_own_write(struct mappings *m, const struct store_change *change)
 				   change->writer);
 }
 
+void mappings_set_contact(struct mappings *m, bool has_contact)
+{
+	mutex_lock(&m->lock);
+	if (has_contact && !m->has_contact) {
+		cond_signal(&m->cond);
+	}
+	m->has_contact = has_contact;
+	mutex_unlock(&m->lock);
+}
+
 void mappings_changed(struct mappings *m, const struct store_change *change)
 {
 	struct mapping *file;
@@ -430,8 +440,11 @@ static void finish(struct mappings *m) REQUIRES(m->lock)
 /* Returns the time of the next refresh by rule 3, or UINT64_MAX. */
 static uint64_t next_due_ms(const struct mappings *m) REQUIRES(m->lock)
 {
+	if (m->due == NULL || m->is_reloading || !m->has_contact) {
+		return UINT64_MAX;
+	}
 	/* A freed record has left the list. NOLINTNEXTLINE(*-analyzer-*) */
-	return m->due == NULL || m->is_reloading ? UINT64_MAX : m->due->due_ms;
+	return m->due->due_ms;
 }
 
 static void *mappings_main(void *arg)

@@ -32,6 +32,7 @@ static void fs_tick(void *ctx)
 
 	invalidate_set_contact(&fs->invalidator, contact);
 	page_cache_set_contact(&fs->page_cache, contact);
+	mappings_set_contact(&fs->mappings, contact);
 	backlog_tick(&fs->invalidator.backlog);
 	atomic_store(&fs->control.mount.is_cache_stale,
 		     backlog_is_overdue(&fs->invalidator.backlog));

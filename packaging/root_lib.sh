@@ -5,10 +5,10 @@
 . "${top:?}/tests/lib/apt_lib.sh"
 
 # The part of the tree that the programs and their manuals are made from.
-SOURCES=(.github CHANGELOG.md CONTRIBUTING.md LICENSE README.md cluster debian docs examples
+SOURCES=(CHANGELOG.md CONTRIBUTING.md LICENSE README.md cluster debian docs examples
 	fs meson.build meson_options.txt packaging store)
 # shellcheck disable=SC2034 # The sourcing script reads it.
-TEST_SOURCES=(.ci .clang-format .clang-tidy .shellcheckrc tests)
+TEST_SOURCES=(.ci .clang-format .clang-tidy .github .shellcheckrc tests)
 
 # copy_sources DIR [PATH...]: keeps the files' times, so that a build can be incremental.
 copy_sources() {

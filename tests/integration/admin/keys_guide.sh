@@ -212,7 +212,10 @@ must "the watch ends" ends_on watch KILL 137
 cat >"$WORK/user/probe" <<'END'
 trap '' HUP
 if [ ! -e "$0.terminals" ]; then
-	(until [ -e "$0.again" ]; do sleep 0.05; done && : >"$0.survived") >/dev/null 2>&1 &
+	for _ in $(seq 6000); do
+		[ ! -e "$0.again" ] || exec touch "$0.survived"
+		sleep 0.05
+	done >/dev/null 2>&1 &
 fi
 echo "$(ps -o tty= -p $$) $(readlink /proc/$$/fd/0 /proc/$$/fd/1 /proc/$$/fd/2 | xargs)" >>"$0.terminals"
 [ "$(git -C / -c core.pager=less var GIT_PAGER) $PAGER" != "cat cat" ] || echo probed

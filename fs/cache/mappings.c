@@ -183,13 +183,13 @@ static bool is_own_write(struct mappings *m, const struct store_change *change)
 				   change->writer);
 }
 
-void mappings_set_contact(struct mappings *m, bool has_contact)
+void mappings_set_writable(struct mappings *m, bool is_writable)
 {
 	mutex_lock(&m->lock);
-	if (has_contact && !m->has_contact) {
+	if (is_writable && !m->is_writable) {
 		cond_signal(&m->cond);
 	}
-	m->has_contact = has_contact;
+	m->is_writable = is_writable;
 	mutex_unlock(&m->lock);
 }
 
@@ -440,7 +440,7 @@ static void finish(struct mappings *m) REQUIRES(m->lock)
 /* Returns the time of the next refresh by rule 3, or UINT64_MAX. */
 static uint64_t next_due_ms(const struct mappings *m) REQUIRES(m->lock)
 {
-	if (m->due == NULL || m->is_reloading || !m->has_contact) {
+	if (m->due == NULL || m->is_reloading || !m->is_writable) {
 		return UINT64_MAX;
 	}
 	/* A freed record has left the list. NOLINTNEXTLINE(*-analyzer-*) */

@@ -14,8 +14,8 @@
  *   3. A stale file is also refreshed after MAPPINGS_DELAY_MS, but not while a
  *      local program holds a lock on it. LMDB keeps its mutexes in such a file,
  *      and a reader on another node writes an old copy of their page back.
- *      Nor is it refreshed while the node has no leader, because a write-back
- *      that fails loses its stores.
+ *      Nor is it refreshed without a leader or on a full disk, because a
+ *      write-back that fails loses its stores.
  *
  * A write-back waits for this daemon, so a helper process (helper.h) starts it,
  * with open(2) and fsync(2). The file may have no name, so the helper finds it
@@ -55,7 +55,7 @@ struct mappings {
 	struct mapping *due GUARDED_BY(lock); /* For rule 3, oldest first. */
 	struct mappings_job *jobs GUARDED_BY(lock);
 	struct mappings_job *done GUARDED_BY(lock); /* Their steps are next. */
-	bool has_contact GUARDED_BY(lock);
+	bool is_writable GUARDED_BY(lock);
 	bool has_helper GUARDED_BY(lock);
 	bool is_working GUARDED_BY(lock);
 	bool is_holding GUARDED_BY(lock); /* See mappings_hold(). */
@@ -89,8 +89,8 @@ void mappings_restore(struct mappings *m, uint64_t ino);
 void mappings_note_read(struct mappings *m, uint64_t ino);
 /* Call it after page_cache_release(). */
 void mappings_note_release(struct mappings *m, uint64_t ino);
-/* Sets whether the node has a leader. Rule 3 waits for the first call. */
-void mappings_set_contact(struct mappings *m, bool has_contact);
+/* Sets whether a write would succeed. Rule 3 waits for the first call. */
+void mappings_set_writable(struct mappings *m, bool is_writable);
 /* As store_config.changed_cb. Does not block. */
 void mappings_changed(struct mappings *m, const struct store_change *change);
 

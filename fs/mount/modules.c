@@ -10,16 +10,13 @@
 #include "fs/ops/handlers.h"
 
 /* Returns false if the node may be missing changes without knowing it. */
-static bool has_contact(struct fs *fs)
+static bool has_contact(const struct node_status *status)
 {
-	struct node_status status;
-
-	node_status(fs->node, &status);
-	switch (status.state) {
+	switch (status->state) {
 	case NODE_LEADER:
-		return status.has_quorum;
+		return status->has_quorum;
 	case NODE_FOLLOWER:
-		return status.leader_id != 0;
+		return status->leader_id != 0;
 	default:
 		return false;
 	}
@@ -28,11 +25,15 @@ static bool has_contact(struct fs *fs)
 static void fs_tick(void *ctx)
 {
 	struct fs *fs = ctx;
-	bool contact = has_contact(fs);
+	struct node_status status;
+	bool contact;
 
+	node_status(fs->node, &status);
+	contact = has_contact(&status);
 	invalidate_set_contact(&fs->invalidator, contact);
 	page_cache_set_contact(&fs->page_cache, contact);
-	mappings_set_contact(&fs->mappings, contact);
+	mappings_set_writable(&fs->mappings, contact && !status.disk_full &&
+						     !status.cluster_full);
 	backlog_tick(&fs->invalidator.backlog);
 	atomic_store(&fs->control.mount.is_cache_stale,
 		     backlog_is_overdue(&fs->invalidator.backlog));

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# Tests that a reload without a quorum starts no write-back, which would fail and
-# lose the stores to a mapping.
+# Tests that a reload starts no write-back while writes fail, without a quorum or on
+# a full disk. It would lose the stores to a mapping. A full disk that blocks no
+# write must not keep the mapping from following changes.
 #
 # Usage: reload_mapped.sh [OPTION...]     for the node that reloads
 
@@ -20,24 +21,76 @@ while pages[:3] != b"end":
     time.sleep(0.02)
 pages.flush()'
 
+# store_unsynced NAME: leaves a job with a dirty mapping of that file on node 2.
+store_unsynced() {
+	must "there is a file" in_shell sh 'echo old >"$1"' "$WORK/m2/$1"
+	in_background "$1" 'python3 -u -c "$1" "$2"' "$MAPPER" "$WORK/m2/$1"
+	must "a program on node 2 stores into its mapping" job_says "$1" stored
+	must "the store is not written back yet" is old limit cat "$WORK/m1/$1"
+}
+
+reload_node_2() {
+	check "node 2 reloads" reload "$(pid_of 2)"
+	sleep 3 # A write-back would have failed by now.
+}
+
+writes_fail() {
+	poll fails_with "No space left on device" in_shell bash 'echo v >"$1"' "$WORK/m2/probe"
+}
+
+start_node_1() {
+	launch_node 1 "$@"
+	node_serves 1
+}
+
+# check_recovery NAME: ends that job.
+check_recovery() {
+	check "the store then reaches node 1" poll is new limit cat "$WORK/m1/$1"
+	must "node 1 changes the file" poll in_shell sh 'echo end 1<>"$1"' "$WORK/m1/$1"
+	check "the mapping follows changes again, and msync reports no loss" job_ends "$1" 0
+}
+
+: >"$WORK/n2.conf"
 must "a node starts" start_cluster 1
-must "a second joins, and keeps its mount" join_node 2 --keep-mount "$@"
+must "a second joins, and keeps its mount" join_node 2 --keep-mount --config "$WORK/n2.conf" "$@"
 must "both are connected" all_connected 1 2
 can_map "$WORK/m1" || skip_all "this kernel has no shared mappings with direct I/O"
-must "there is a file" in_shell sh 'echo old >"$1"' "$WORK/m2/file"
-in_background mapper 'python3 -u -c "$1" "$2"' "$MAPPER" "$WORK/m2/file"
-must "a program on node 2 stores into its mapping" job_says mapper stored
 
+store_unsynced alone
 must "node 1 stops" stop_node_of 1
 select_node 2
 must "node 2 has lost its quorum" poll logged 1 quorum-lost
+reload_node_2
+must "the quorum returns" start_node_1
+check_recovery alone
+
+# A huge reserve makes a node treat its disk as full.
+store_unsynced other
+must "node 1 stops" stop_node_of 1
+must "it returns with a full disk" start_node_1 --disk-reserve 1000TiB
+must "writes fail" writes_fail
+reload_node_2
+must "node 1 stops" stop_node_of 1
+must "it returns with free space" start_node_1
+check_recovery other
+
+store_unsynced own
+echo "disk-reserve = 1000TiB" >"$WORK/n2.conf"
+reload_node_2
+must "writes fail, because node 2's disk is full" writes_fail
+check "no write-back has slipped through before that" is old limit cat "$WORK/m1/own"
+: >"$WORK/n2.conf"
+check "node 2 reloads with free space" reload "$(pid_of 2)"
+check_recovery own
+
+must "a third node joins" join_node 3
+must "it stops" stop_node_of 3
+launch_node 3 --disk-reserve 1000TiB
+must "it returns with a full disk" node_serves 3
+must "another node leads, so that writes go on" poll leader_number 1 2
+store_unsynced minority
 check "node 2 reloads" reload "$(pid_of 2)"
-sleep 3 # A write-back would have failed by now.
-launch_node 1
-must "the quorum returns" node_serves 1
-check "the store then reaches node 1" poll is new limit cat "$WORK/m1/file"
-must "node 1 changes the file" in_shell sh 'echo end 1<>"$1"' "$WORK/m1/file"
-check "the mapping follows changes again, and msync reports no loss" job_ends mapper 0
+check_recovery minority
 
 check "the nodes stop" stop_cluster
 finish

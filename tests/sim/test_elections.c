@@ -170,12 +170,14 @@ static const struct election elections[] = {
 	{"a lost quorum", lose_quorum_in_election},
 };
 
-static const struct disks speeds[] =
-	{
-		{0, false, 3000},      {300, false, 6000},
-		{1000, false, 13000},  {1000, true, 16000},
-		{3000, false, 120000}, /* Each save of a vote breaks the
-					  connections. */
+/*
+ * With syncs of 3 s, each save of a vote breaks the connections. After a
+ * transfer, one run in ten then needs another round, and one in 600 takes two
+ * minutes.
+ */
+static const struct disks speeds[] = {
+	{0, false, 3000},    {300, false, 6000},    {1000, false, 13000},
+	{1000, true, 16000}, {3000, false, 180000},
 };
 
 static void script(void)
@@ -199,7 +201,7 @@ static void script(void)
 	began_us = sim.now_us;
 	election->cause();
 	do {
-		expect(simulation_wait(has_new_leader, LIMIT_US * UINT64_C(12)),
+		expect(simulation_wait(has_new_leader, LIMIT_US * UINT64_C(18)),
 		       "an election ends");
 		elected = machine_leader();
 		term = elected->host->vote_term;

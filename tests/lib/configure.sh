@@ -14,7 +14,7 @@ shift
 # Other compilers than that of CI have other warnings, which must not stop a user.
 werror=false
 if [ "${STRICT_TESTS:-}" = true ] ||
-	[ "$(${CC:-cc} -dumpversion) $(uname -m)" = "12 x86_64" ]; then
+	[ "$(echo __GNUC__ | ${CC:-cc} -E -P -) $(uname -m)" = "16 x86_64" ]; then
 	werror=true
 fi
 set -- -Dwerror=$werror "$@"

@@ -17,7 +17,7 @@ for header in $headers; do
 		fail "$header: does not begin with #pragma once"
 	# shellcheck disable=SC2086 # Lists of words.
 	echo "#include \"$header\"" |
-		${CC:-cc} -std=gnu11 -D_GNU_SOURCE -DHUFFLERAFT_VERSION='"0"' \
+		${CC:-cc} -std=gnu2x -D_GNU_SOURCE -DHUFFLERAFT_VERSION='"0"' \
 			-Wall -Wextra -Werror -I. $cflags -fsyntax-only -x c - ||
 		fail "$header: does not compile alone"
 done

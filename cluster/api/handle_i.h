@@ -2,7 +2,6 @@
 #pragma once
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include "cluster/api/config.h"
 #include "cluster/huffleraft.h"

@@ -31,7 +31,7 @@ static struct {
 } host;
 
 static bool is_child; /* Written only while the process has one thread. */
-static _Thread_local bool is_worker;
+static thread_local bool is_worker;
 
 bool host_is_child(void)
 {

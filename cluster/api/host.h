@@ -21,8 +21,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/huffleraft.h"
 
 /* Registers a node that has opened. */

@@ -207,10 +207,10 @@ static int read_members(struct node *node, void *out)
 	const unsigned n = node_members(node, members);
 	struct huffle_member *list = NULL;
 
-	_Static_assert(sizeof(list->address) == NODE_ADDRESS_MAX &&
-			       sizeof(list->name) == NODE_NAME_MAX &&
-			       sizeof(list->release) == NODE_RELEASE_MAX,
-		       "the texts must fit");
+	static_assert(sizeof(list->address) == NODE_ADDRESS_MAX &&
+			      sizeof(list->name) == NODE_NAME_MAX &&
+			      sizeof(list->release) == NODE_RELEASE_MAX,
+		      "the texts must fit");
 	/* A removed node still has its last list, but reaches nobody. */
 	if (n > 0 && node_state(node) != NODE_REMOVED) {
 		list = check_calloc(n, sizeof(*list));

@@ -18,12 +18,12 @@
 #include "cluster/api/waiter.h"
 #include "store/base/check.h"
 
-_Static_assert((int)HUFFLE_STEPS_MAX == (int)TRANSACTION_STEPS_MAX,
-	       "the limits must agree");
+static_assert((int)HUFFLE_STEPS_MAX == (int)TRANSACTION_STEPS_MAX,
+	      "the limits must agree");
 /* As for struct huffle_config in config.c. Name the last field here. */
-_Static_assert(offsetof(struct huffle_step, ttl_ms) + sizeof(uint64_t) ==
-		       sizeof(struct huffle_step),
-	       "struct huffle_step must not end with padding");
+static_assert(offsetof(struct huffle_step, ttl_ms) + sizeof(uint64_t) ==
+		      sizeof(struct huffle_step),
+	      "struct huffle_step must not end with padding");
 
 /* The size of struct huffle_step in version 0.4.0. */
 #define STEP_FIRST_SIZE                                                        \

@@ -6,8 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/api/host.h"
 #include "store/base/thread.h"
 

@@ -26,8 +26,8 @@
 #include "store/base/check.h"
 #include "store/format/event_line.h"
 
-_Static_assert((int)EVENT_PATH_MAX == (int)HUFFLE_KEY_MAX,
-	       "the path of an event must fit a key");
+static_assert((int)EVENT_PATH_MAX == (int)HUFFLE_KEY_MAX,
+	      "the path of an event must fit a key");
 
 /*
  * The longest time spent skipping the events of other keys in one go. A call

@@ -24,7 +24,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/loop/task.h"

@@ -14,14 +14,12 @@
 #include "cluster/client/session_expiry.h"
 #include "store/base/check.h"
 
-static void proposal_done(struct proposal *p, int status,
-			  const struct command_result *result)
+static void proposal_done(struct proposal *p, int,
+			  const struct command_result *)
 {
 	struct session_expiry *expiry =
 		CONTAINER_OF(p, struct session_expiry, proposal);
 
-	(void)status;
-	(void)result;
 	atomic_store(&expiry->busy, false);
 }
 

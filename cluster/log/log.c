@@ -94,31 +94,24 @@ int log_create(const struct log_config *config, struct err *err)
 	return rv;
 }
 
-static ssize_t noop_pwrite(int fd, const void *buf, size_t n, off_t offset)
+static ssize_t noop_pwrite(int, const void *, size_t n, off_t)
 {
-	(void)fd;
-	(void)buf;
-	(void)offset;
 	return (ssize_t)n;
 }
 
-static int noop_fdatasync(int fd)
+static int noop_fdatasync(int)
 {
-	(void)fd;
 	return 0;
 }
 
-static int noop_unlink(const char *path)
+static int noop_unlink(const char *)
 {
-	(void)path;
 	return 0;
 }
 
 /* A read-only log needs no callback, because log_read() returns the error. */
-static void noop_fault_cb(void *ctx, const struct err *err)
+static void noop_fault_cb(void *, const struct err *)
 {
-	(void)ctx;
-	(void)err;
 }
 
 int log_open_read_only(struct log **out, const struct log_config *config,

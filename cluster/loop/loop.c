@@ -28,10 +28,10 @@ enum { ROUNDS_MAX = 8 };
 enum { OFFLOAD_TICK_MS = 100 };
 
 /* The loop that this thread's posts do not wake. */
-static _Thread_local const struct loop *wakeup_deferred_for;
+static thread_local const struct loop *wakeup_deferred_for;
 
 /* The calling thread, if it is a loop thread. */
-static _Thread_local struct loop_thread *self;
+static thread_local struct loop_thread *self;
 
 /* ---- Waking the loop threads -------------------------------------------- */
 
@@ -446,9 +446,8 @@ static void *run_after_work(void *arg)
 	return NULL;
 }
 
-static void join_after_work(void *arg)
+static void join_after_work(void *)
 {
-	(void)arg;
 	CHECK(pthread_join(self->moved_to, NULL) == 0);
 }
 

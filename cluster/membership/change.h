@@ -29,7 +29,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/loop/loop.h"

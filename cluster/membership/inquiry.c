@@ -10,10 +10,8 @@ static ON_LOOP void finish(struct inquiry *inquiry, int answer)
 	inquiry->done_cb(inquiry, answer);
 }
 
-static int hello_cb(void *ctx, struct connection *c)
+static int hello_cb(void *, struct connection *)
 {
-	(void)ctx;
-	(void)c;
 	return 0;
 }
 
@@ -34,10 +32,9 @@ static void up_cb(void *ctx, struct connection *c)
 	}
 }
 
-static void message_cb(void *ctx, struct connection *c, struct wire_message *m)
+static void message_cb(void *ctx, struct connection *, struct wire_message *m)
 {
 	assert_on_loop();
-	(void)c;
 	if (m->type != WIRE_MEMBER_ANSWER || m->member.error > 0xfff) {
 		finish(ctx, -EPROTO);
 	} else {
@@ -45,16 +42,13 @@ static void message_cb(void *ctx, struct connection *c, struct wire_message *m)
 	}
 }
 
-static void drain_cb(void *ctx, struct connection *c)
+static void drain_cb(void *, struct connection *)
 {
-	(void)ctx;
-	(void)c;
 }
 
-static void ended_cb(void *ctx, struct connection *c, int error)
+static void ended_cb(void *ctx, struct connection *, int error)
 {
 	assert_on_loop();
-	(void)c;
 	finish(ctx, error == 0 ? -ECONNRESET : -abs(error));
 }
 

@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/net/wire.h"
 #include "store/base/err.h"
 #include "store/base/thread.h"

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/socket.h>
 
 #define ADDRESS_DEFAULT_PORT "8740"

@@ -3,7 +3,6 @@
 
 #include <ifaddrs.h>
 #include <netdb.h>
-#include <stdbool.h>
 #include <sys/socket.h>
 
 #include "store/base/err.h"

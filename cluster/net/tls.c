@@ -86,11 +86,8 @@ static int use_key_cb(SSL *ssl, const EVP_MD *digest, const uint8_t **name,
 	return 1;
 }
 
-static int find_key_cb(SSL *ssl, const uint8_t *name, size_t name_len,
-		       SSL_SESSION **out)
+static int find_key_cb(SSL *ssl, const uint8_t *, size_t, SSL_SESSION **out)
 {
-	(void)name;
-	(void)name_len;
 	*out = copy_key(ssl);
 	return 1;
 }

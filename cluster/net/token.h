@@ -1,7 +1,6 @@
 /* The cluster token, a secret with which nodes authenticate. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -92,9 +92,8 @@ static int sync_work(struct job *job)
 	return fdatasync(file->fd) == 0 ? 0 : -errno;
 }
 
-static void sync_done_cb(struct job *job, int rv)
+static void sync_done_cb(struct job *, int rv)
 {
-	(void)job;
 	(void)rv; /* The next entry causes another sync. */
 }
 

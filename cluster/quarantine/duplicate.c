@@ -26,10 +26,8 @@ static void end_probe(struct probe *probe)
 	mutex_unlock(&probe->lock);
 }
 
-static int hello_cb(void *ctx, struct connection *connection)
+static int hello_cb(void *, struct connection *)
 {
-	(void)ctx;
-	(void)connection;
 	return 0;
 }
 
@@ -53,10 +51,8 @@ static void up_cb(void *ctx, struct connection *connection)
 	end_probe(probe);
 }
 
-static void ended_cb(void *ctx, struct connection *connection, int error)
+static void ended_cb(void *ctx, struct connection *, int)
 {
-	(void)connection;
-	(void)error;
 	end_probe(ctx);
 }
 

@@ -9,8 +9,8 @@
 
 enum { EVIDENCE_MAX = 160 };
 
-_Static_assert((int)CONSENSUS_MEMBERS_MAX <= (int)ROLLBACK_FLOORS_MAX,
-	       "every member has a floor");
+static_assert((int)CONSENSUS_MEMBERS_MAX <= (int)ROLLBACK_FLOORS_MAX,
+	      "every member has a floor");
 
 static uint64_t floor_of(const struct rollback *r, uint64_t id)
 {

@@ -38,9 +38,9 @@
 #include "cluster/snapshot/compaction.h"
 #include "store/base/check.h"
 
-_Static_assert(COMPACTION_INTERVAL_BYTES / THROTTLE_LAGGING_RATE <
-		       COMPACTION_BURST_MS,
-	       "a burst must outlast an interval at the throttled write rate");
+static_assert(COMPACTION_INTERVAL_BYTES / THROTTLE_LAGGING_RATE <
+		      COMPACTION_BURST_MS,
+	      "a burst must outlast an interval at the throttled write rate");
 
 void compaction_init(struct compaction *c,
 		     const struct compaction_config *config)

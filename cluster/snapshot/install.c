@@ -162,11 +162,10 @@ static int record_work(struct job *job)
 }
 
 /* If `current` could not be updated, the next durable append tries again. */
-static void record_done(struct job *job, int rv)
+static void record_done(struct job *job, int)
 {
 	struct install *install = CONTAINER_OF(job, struct install, record_job);
 
-	(void)rv;
 	if (install->record.log_aligned) {
 		install->aligned_at = 0;
 		install->replica->datadir->log_aligned = true;

@@ -311,9 +311,9 @@ void repair_save_members(struct repair *repair,
 {
 	struct repair_hints_members now = {.n = view->n_members};
 
-	_Static_assert((int)CONSENSUS_MEMBERS_MAX <=
-			       (int)REPAIR_HINTS_MEMBERS_MAX,
-		       "all members fit");
+	static_assert((int)CONSENSUS_MEMBERS_MAX <=
+			      (int)REPAIR_HINTS_MEMBERS_MAX,
+		      "all members fit");
 	if (repair->save_job.running || view->changing ||
 	    view->n_members == 0 || repair->replica->removed) {
 		return;

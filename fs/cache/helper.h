@@ -19,7 +19,6 @@
 #pragma once
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "store/base/logger.h"

@@ -59,9 +59,9 @@ struct cache_record {
 	char name[]; /* The NUL is not part of the key. */
 };
 
-_Static_assert(offsetof(struct cache_record, name) ==
-		       offsetof(struct cache_record, ino) + sizeof(uint64_t),
-	       "the key has no gap");
+static_assert(offsetof(struct cache_record, name) ==
+		      offsetof(struct cache_record, ino) + sizeof(uint64_t),
+	      "the key has no gap");
 
 void invalidate_init(struct invalidator *inv, unsigned cache_s)
 {

@@ -6,8 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cluster/node/node.h"
 #include "fs/control/last_error.h"
 

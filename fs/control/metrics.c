@@ -416,10 +416,8 @@ static void put_operations(struct output *out, const struct op_stats *ops)
 	}
 }
 
-static void count_lock(void *ctx, uint64_t ino, struct store_lock lock)
+static void count_lock(void *ctx, uint64_t, struct store_lock)
 {
-	(void)ino;
-	(void)lock;
 	++*(uint64_t *)ctx;
 }
 

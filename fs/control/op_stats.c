@@ -71,7 +71,7 @@ static struct op_slot *slot_of(struct op_stats *stats, uint64_t key,
 {
 	const uint64_t hash = (key * 0x9e3779b97f4a7c15ULL) >> 52;
 
-	_Static_assert(OP_STATS_SLOTS == 1 << (64 - 52), "the hash is a slot");
+	static_assert(OP_STATS_SLOTS == 1 << (64 - 52), "the hash is a slot");
 	return &stats->slots[(hash + probe) % OP_STATS_SLOTS];
 }
 

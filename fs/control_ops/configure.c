@@ -55,14 +55,13 @@ static void configured(struct request *r, int status)
 }
 
 static void write_setting(fuse_req_t req, uint64_t ino, const char *buf,
-			  size_t size, struct handle *handle)
+			  size_t size, struct handle *)
 {
 	struct fs *fs = fs_of_req(req);
 	char text[REQUEST_MAX] = "";
 	struct request *r =
 		request_new(&fs->requests, req, VERB_CONFIGURE, sizeof(text));
 
-	(void)handle;
 	if (r == NULL) {
 		return;
 	}

@@ -157,11 +157,10 @@ static void log_open_after_barrier(struct request *r, int status)
 	control_reply_open(r, rv);
 }
 
-static void log_release(struct fs *fs, void *state)
+static void log_release(struct fs *, void *state)
 {
 	struct log_reader *reader = state;
 
-	(void)fs;
 	mutex_fini(&reader->lock);
 	free(reader);
 }
@@ -177,11 +176,10 @@ static void log_save(void *state, struct saved *record, struct ledger *out)
 	ledger_add(out, record);
 }
 
-static void *log_restore(struct fs *fs, const struct saved *record)
+static void *log_restore(struct fs *, const struct saved *record)
 {
 	struct log_reader *reader = reader_new(record->control.revision);
 
-	(void)fs;
 	reader->offset = record->control.offset;
 	reader->len = MIN(record->len, sizeof(reader->line));
 	memcpy(reader->line, record->bytes, reader->len);

@@ -82,7 +82,7 @@ static enum verb verb_of(enum node_change_op op)
 }
 
 static void write_change(fuse_req_t req, uint64_t ino, const char *buf,
-			 size_t size, struct handle *handle)
+			 size_t size, struct handle *)
 {
 	const struct control *control = &fs_of_req(req)->control;
 	const enum node_change_op op =
@@ -91,7 +91,6 @@ static void write_change(fuse_req_t req, uint64_t ino, const char *buf,
 	struct request *r;
 	size_t len = size;
 
-	(void)handle;
 	while (len > 0 && isspace((unsigned char)buf[len - 1])) {
 		len--;
 	}

@@ -10,14 +10,13 @@
 #include "store/base/text.h"
 
 static void write_start(fuse_req_t req, uint64_t ino, const char *buf,
-			size_t size, struct handle *handle)
+			size_t size, struct handle *)
 {
 	static const char line[] = "start\n";
 	const size_t len = strlen(line);
 	struct fs *fs = fs_of_req(req);
 	struct request *r = request_new(&fs->requests, req, VERB_WRITE, 0);
 
-	(void)handle;
 	if (r == NULL) {
 		return;
 	}

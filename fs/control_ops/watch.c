@@ -234,14 +234,12 @@ static void interrupt_cb(fuse_req_t req, void *stream)
 	mutex_unlock(&streams->lock);
 }
 
-static void watch_read(fuse_req_t req, uint64_t ino, size_t size,
-		       uint64_t offset, const struct fuse_file_info *fi)
+static void watch_read(fuse_req_t req, uint64_t, size_t size, uint64_t,
+		       const struct fuse_file_info *fi)
 {
 	struct watch_stream *s =
 		handle_find(&fs_of_req(req)->files, fi->fh)->state;
 
-	(void)ino;
-	(void)offset;
 	/*
 	 * Register for interrupts before parking the READ. Once it is parked,
 	 * another thread may answer and free it.

@@ -121,4 +121,4 @@ void app_log_failure(const struct app *a);
  * Saves the state and executes the installed program. After an error it exits,
  * which the keeper treats as a crash.
  */
-_Noreturn void app_hand_over(struct app *a);
+[[noreturn]] void app_hand_over(struct app *a);

@@ -45,7 +45,7 @@ struct report {
 	char text[ERR_TEXT_MAX];
 };
 
-_Static_assert(sizeof(struct report) <= PIPE_BUF, "the write must be atomic");
+static_assert(sizeof(struct report) <= PIPE_BUF, "the write must be atomic");
 
 static void raise_descriptor_limit(void)
 {
@@ -121,8 +121,8 @@ static void redirect_to_null(int fd)
 }
 
 /* Runs in the parent: waits for the child's report and exits accordingly. */
-static _Noreturn void await_report(const struct daemon *daemon, int fd,
-				   pid_t child)
+[[noreturn]] static void await_report(const struct daemon *daemon, int fd,
+				      pid_t child)
 {
 	struct report report;
 	ssize_t n;

@@ -6,7 +6,6 @@
 #pragma once
 
 #include <signal.h>
-#include <stdbool.h>
 
 #include "fs/mount/keeper_link.h"
 #include "store/base/err.h"

@@ -46,8 +46,7 @@ static void forget_client(struct http_server *server, int fd)
  * Tracks the open connections. The library reports the end of one before it
  * closes the socket, so no listed descriptor has been reused.
  */
-static void connection_cb(void *ctx, struct MHD_Connection *connection,
-			  void **connection_ctx,
+static void connection_cb(void *ctx, struct MHD_Connection *connection, void **,
 			  enum MHD_ConnectionNotificationCode code)
 {
 	const int fd = MHD_get_connection_info(
@@ -55,7 +54,6 @@ static void connection_cb(void *ctx, struct MHD_Connection *connection,
 			       ->connect_fd;
 	struct http_server *server = ctx;
 
-	(void)connection_ctx;
 	if (code == MHD_CONNECTION_NOTIFY_CLOSED) {
 		forget_client(server, fd);
 	} else if (server->clients_n < HTTP_CONNECTIONS_MAX) {
@@ -125,8 +123,7 @@ static void *serve(void *arg)
 /* NOLINTNEXTLINE(readability-function-size) */
 static enum MHD_Result request_cb(void *ctx, struct MHD_Connection *connection,
 				  const char *path, const char *method,
-				  const char *version, const char *upload,
-				  size_t *upload_len, void **request_ctx)
+				  const char *, const char *, size_t *, void **)
 {
 	const struct http_server *server = ctx;
 	const struct http_answer answer =
@@ -134,10 +131,6 @@ static enum MHD_Result request_cb(void *ctx, struct MHD_Connection *connection,
 	struct MHD_Response *response = NULL;
 	enum MHD_Result result = MHD_NO;
 
-	(void)version;
-	(void)upload;
-	(void)upload_len;
-	(void)request_ctx;
 	if (answer.body != NULL) {
 		response = MHD_create_response_from_buffer(
 			strlen(answer.body), answer.body,

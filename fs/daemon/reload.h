@@ -14,8 +14,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "fs/config/options.h"
 #include "fs/mount/keeper_link.h"
 

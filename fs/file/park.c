@@ -7,13 +7,12 @@
 static const uint64_t parked_bit = UINT64_C(1) << 63;
 
 /* Ends the wait with -EINTR. Nothing was proposed, so `abandon` is unused. */
-static void park_cancel(void *ctx, uint64_t id, bool abandon)
+static void park_cancel(void *ctx, uint64_t id, bool)
 {
 	struct files *files = ctx;
 	struct request *r = NULL;
 	struct work **at;
 
-	(void)abandon;
 	mutex_lock(&files->lock);
 	for (at = &files->parked; *at != NULL; at = &(*at)->next) {
 		r = CONTAINER_OF(*at, struct request, work);

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -18,9 +17,8 @@ static atomic_bool interrupted;
 static bool has_terminal;
 static char shown[80]; /* The line on the terminal. */
 
-static void signal_cb(int number)
+static void signal_cb(int)
 {
-	(void)number;
 	interrupted = true;
 }
 

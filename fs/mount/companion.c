@@ -33,9 +33,9 @@ enum { NONE = 0, VACANT = INT_MAX };
  */
 enum { SLEPT_US = 8 };
 
-static _Thread_local pid_t self;
-static _Thread_local int pinned_to = -1; /* The processor it chose, or -1. */
-static _Thread_local uint64_t receiving_since_us;
+static thread_local pid_t self;
+static thread_local int pinned_to = -1; /* The processor it chose, or -1. */
+static thread_local uint64_t receiving_since_us;
 
 /* ---- Scheduling ------------------------------------------------------- */
 

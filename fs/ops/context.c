@@ -115,9 +115,8 @@ void fs_begin_read(struct request *r, uint64_t ino, request_step step)
 	}
 }
 
-static void cancel_in_backlog(void *backlog, uint64_t id, bool abandon)
+static void cancel_in_backlog(void *backlog, uint64_t id, bool)
 {
-	(void)abandon;
 	backlog_cancel(backlog, id);
 }
 

@@ -12,7 +12,7 @@ static uint64_t remaining(uint64_t total, uint64_t used)
 }
 
 /* f_bfree is the unused quota; f_bavail is also limited by the local disk. */
-void fs_op_statfs(fuse_req_t req, fuse_ino_t ino)
+void fs_op_statfs(fuse_req_t req, fuse_ino_t)
 {
 	struct fs *fs = fs_of_req(req);
 	const struct options *o = fs->options;
@@ -28,7 +28,6 @@ void fs_op_statfs(fuse_req_t req, fuse_ino_t ino)
 	uint64_t disk_free;
 	uint64_t quota;
 
-	(void)ino;
 	node_status(fs->node, &status);
 	store_usage(fs->store, &usage);
 	bytes = usage.bytes + usage.orphan_bytes;

@@ -6,11 +6,10 @@
 
 #include "fs/proc/caller_i.h"
 
-static void pid_job(void *data, const atomic_bool *expired)
+static void pid_job(void *data, const atomic_bool *)
 {
 	pid_t *pid = data;
 
-	(void)expired;
 	*pid = proc_read_pid(*pid, "Tgid:");
 }
 
@@ -104,12 +103,11 @@ bool caller_run_query(inspect_job job, struct caller_query query)
 	       query.answer;
 }
 
-static void is_admin_job(void *data, const atomic_bool *expired)
+static void is_admin_job(void *data, const atomic_bool *)
 {
 	char text[PROC_TEXT_MAX];
 	struct caller_query *q = data;
 
-	(void)expired;
 	q->answer = proc_read_status(q->tid, text) == 0 &&
 		    has_bit(text, "CapEff:", CAP_SYS_ADMIN) &&
 		    is_in_our_user_namespace(q->tid);
@@ -121,12 +119,11 @@ bool caller_is_admin(pid_t tid)
 				(struct caller_query){.tid = tid});
 }
 
-static void lacks_capability_job(void *data, const atomic_bool *expired)
+static void lacks_capability_job(void *data, const atomic_bool *)
 {
 	char text[PROC_TEXT_MAX];
 	struct caller_query *q = data;
 
-	(void)expired;
 	q->answer = proc_read_status(q->tid, text) == 0 &&
 		    (!has_bit(text, "CapEff:", q->capability) ||
 		     !(is_in_our_user_namespace(q->tid) ||
@@ -141,12 +138,11 @@ bool caller_lacks_capability(pid_t tid, unsigned capability, uid_t owner)
 	return caller_run_query(lacks_capability_job, query);
 }
 
-static void is_dying_job(void *data, const atomic_bool *expired)
+static void is_dying_job(void *data, const atomic_bool *)
 {
 	char text[PROC_TEXT_MAX];
 	struct caller_query *q = data;
 
-	(void)expired;
 	if (proc_read_status(q->tid, text) != 0) {
 		/* /proc may just hide the thread, so ask kill(2). */
 		q->answer = kill(q->tid, 0) != 0 && errno == ESRCH;

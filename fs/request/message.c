@@ -6,7 +6,7 @@
 
 #include <linux/fuse.h>
 
-static _Thread_local struct {
+static thread_local struct {
 	const void *bytes;
 	size_t len;
 	struct saved_request queued;

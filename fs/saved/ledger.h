@@ -11,8 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "fs/saved/record.h"
 
 struct ledger;

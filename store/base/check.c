@@ -5,7 +5,7 @@
 
 #include "store/base/check.h"
 
-_Noreturn void check_failed(const char *what, const char *file, int line)
+[[noreturn]] void check_failed(const char *what, const char *file, int line)
 {
 	(void)fprintf(stderr, "huffleraft: %s:%d: check failed: %s\n", file,
 		      line, what);

@@ -28,7 +28,7 @@
 #define ARRAY_SIZE(array) (sizeof(array) / sizeof((array)[0]))
 
 /* Prints the failed condition to stderr and aborts. Thread: any. */
-_Noreturn void check_failed(const char *what, const char *file, int line);
+[[noreturn]] void check_failed(const char *what, const char *file, int line);
 
 /*
  * Allocators that abort on failure, after which a supervisor restarts the

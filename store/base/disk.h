@@ -2,7 +2,6 @@
 #pragma once
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Returns whether the negative errno `rv` means a full disk or quota. */

@@ -11,8 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 enum logger_level {
 	LOGGER_ERROR,
 	LOGGER_WARNING,

@@ -1,7 +1,6 @@
 /* Compares paths as text, without a lookup. Thread: any. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 

@@ -1,7 +1,6 @@
 /* The one list of unprintable characters; see text.h. */
 #include "store/base/text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

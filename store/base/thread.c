@@ -18,8 +18,8 @@ struct thread_role thread_role_loop;
 struct thread_role thread_role_apply;
 struct thread_role thread_role_log_writer;
 
-static _Thread_local const struct thread_role *my_role;
-static _Thread_local void (*before_start_cb)(void);
+static thread_local const struct thread_role *my_role;
+static thread_local void (*before_start_cb)(void);
 static atomic_bool allows_sigabrt;
 
 NOT_ANALYSED void thread_become_loop(void)

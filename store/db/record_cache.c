@@ -238,11 +238,9 @@ static void evict_cb(void *ctx, const char *key, size_t key_len)
 }
 
 static void evict_put_cb(void *ctx, const char *key, size_t key_len,
-			 const char *bytes, size_t len)
+			 const char *, size_t)
 	REQUIRES(((struct record_cache *)ctx)->lock)
 {
-	(void)bytes;
-	(void)len;
 	evict_cb(ctx, key, key_len);
 	shorten_ranges(ctx, key, key_len);
 }

@@ -67,7 +67,7 @@ struct lock_tally {
 	struct lock_user {
 		uint32_t uid;
 		int64_t weight;
-	} * at;
+	} *at;
 	size_t n;
 	size_t size;
 };

@@ -16,7 +16,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The values are part of the disk and wire formats. */

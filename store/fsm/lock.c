@@ -449,11 +449,9 @@ int store_lock_list(struct store *store,
 	return rv < 0 ? rv : 0;
 }
 
-static bool count_held(void *store, uint64_t ino, const struct store_lock *lock,
+static bool count_held(void *store, uint64_t, const struct store_lock *,
 		       bool waiting)
 {
-	(void)ino;
-	(void)lock;
 	((struct store *)store)->locks_held += !waiting;
 	return true;
 }

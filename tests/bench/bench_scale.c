@@ -188,11 +188,10 @@ static void create_file(struct tree *tree, uint64_t file)
 }
 
 /* Removes the file just created, so that the tree keeps its size. */
-static void remove_file(struct tree *tree, uint64_t file)
+static void remove_file(struct tree *tree, uint64_t)
 {
 	const char *path = path_of(tree, tree->created, ".new");
 
-	(void)file;
 	must(unlink(path) == 0 ? 0 : -errno, path);
 }
 

@@ -98,7 +98,7 @@ static void read_lines(struct watcher *w)
 
 static void read_inotify(struct watcher *w)
 {
-	_Alignas(struct inotify_event) char buf[4096];
+	alignas(struct inotify_event) char buf[4096];
 	ssize_t len;
 
 	while ((len = read(w->fd, buf, sizeof(buf))) > 0) {

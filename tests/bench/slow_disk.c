@@ -47,7 +47,7 @@ static int install_filter(void)
 }
 
 /* ENOENT means that a signal has interrupted the call. */
-static _Noreturn void *delay_calls(void *arg)
+[[noreturn]] static void *delay_calls(void *arg)
 {
 	(void)arg;
 	for (;;) {
@@ -68,7 +68,7 @@ static _Noreturn void *delay_calls(void *arg)
 	}
 }
 
-static _Noreturn void supervise(void)
+[[noreturn]] static void supervise(void)
 {
 	pthread_t thread;
 	int rv;

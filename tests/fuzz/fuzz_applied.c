@@ -25,10 +25,9 @@ enum {
 int __wrap_log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 			  enum entry_type *type);
 
-int __wrap_log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
+int __wrap_log_entry_info(const struct log *, uint64_t index, uint64_t *term,
 			  enum entry_type *type)
 {
-	(void)log;
 	*term = LOG_TERM;
 	*type = ENTRY_COMMAND;
 	return index >= 1 && index <= LOG_LAST ? 0 : -ENOENT;

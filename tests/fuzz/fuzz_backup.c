@@ -14,11 +14,8 @@
 #include "store/format/version.h"
 #include "tests/fuzz/fuzz.h"
 
-static int record_cb(void *ctx, const struct backup_record *record,
-		     struct err *err)
+static int record_cb(void *, const struct backup_record *record, struct err *)
 {
-	(void)ctx;
-	(void)err;
 	CHECK(backup_has_family((enum family)record->key[0]));
 	CHECK(record->key_len <= ENCODED_KEY_MAX);
 	CHECK(record->len <= COMMAND_XATTR_MAX);

@@ -8,7 +8,6 @@
  *   the rest     names, each looked up in the result of the previous one
  */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -38,38 +37,32 @@ uint64_t __wrap_node_check_index(struct node *node);
 int __wrap_locks_json(const struct control *control, uid_t uid, char **text);
 
 /* A check has begun, so .ctl/check lists the members. */
-uint64_t __wrap_node_check_index(struct node *node)
+uint64_t __wrap_node_check_index(struct node *)
 {
-	(void)node;
 	return 1;
 }
 
-void __wrap_node_metrics(struct node *node, struct node_metrics *out)
+void __wrap_node_metrics(struct node *, struct node_metrics *out)
 {
-	(void)node;
 	*out = (struct node_metrics){0};
 }
 
 /* There is no store to list. */
-int __wrap_locks_json(const struct control *control, uid_t uid, char **text)
+int __wrap_locks_json(const struct control *, uid_t, char **text)
 {
-	(void)control;
-	(void)uid;
 	*text = check_strdup("");
 	return 0;
 }
 
-unsigned __wrap_node_members(struct node *node,
+unsigned __wrap_node_members(struct node *,
 			     struct node_member out[NODE_MEMBERS_MAX])
 {
-	(void)node;
 	memcpy(out, members, sizeof(members));
 	return n_members;
 }
 
-void __wrap_node_status(struct node *node, struct node_status *out)
+void __wrap_node_status(struct node *, struct node_status *out)
 {
-	(void)node;
 	*out = (struct node_status){.id = 1};
 	memcpy(out->name, members[0].name, sizeof(out->name));
 	memcpy(out->address, members[0].address, sizeof(out->address));

@@ -7,7 +7,6 @@
  * records overwrite those of a small tree, which are restored afterwards.
  */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -168,9 +167,8 @@ static void read_inode(uint64_t ino)
 	free(buf);
 }
 
-static void found_cb(void *ctx, const char *record, const char *problem)
+static void found_cb(void *, const char *record, const char *problem)
 {
-	(void)ctx;
 	CHECK(record[0] != '\0' && problem[0] != '\0');
 }
 

@@ -6,7 +6,6 @@
  *   1     a stream of frames
  */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

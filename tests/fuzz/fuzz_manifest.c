@@ -27,9 +27,8 @@ enum {
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __wrap_fsync(int fd);
 
-int __wrap_fsync(int fd)
+int __wrap_fsync(int)
 {
-	(void)fd;
 	return 0;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

@@ -16,9 +16,8 @@
 #include "tests/fuzz/fuzz.h"
 
 static int unknown_cb(void *ctx, const char *name, const char *value,
-		      const char *origin)
+		      const char *)
 {
-	(void)origin;
 	(*(unsigned *)ctx)++;
 	CHECK(strpbrk(name, "=\"") == NULL);
 	CHECK(value == NULL || strchr(value, '"') == NULL);

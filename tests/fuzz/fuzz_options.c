@@ -8,7 +8,6 @@
  *   1     the file, or NUL-terminated arguments
  */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -121,9 +121,8 @@ static int on_results(const uint8_t *buf, size_t len)
 	return rv;
 }
 
-static void granted(void *ctx, const struct lockset_waiter *waiter)
+static void granted(void *ctx, const struct lockset_waiter *)
 {
-	(void)waiter;
 	(*(size_t *)ctx)++;
 }
 

@@ -10,7 +10,6 @@
  *    rest         offsets and XOR masks of bytes to corrupt
  */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -102,35 +101,27 @@ static void change_bytes(struct fuzz_input *in, uint8_t *files, size_t size)
 int __wrap_log_writer_start(struct log *log);
 void __wrap_log_writer_stop(struct log *log);
 
-int __wrap_log_writer_start(struct log *log)
+int __wrap_log_writer_start(struct log *)
 {
-	(void)log;
 	return 0;
 }
 
-void __wrap_log_writer_stop(struct log *log)
+void __wrap_log_writer_stop(struct log *)
 {
-	(void)log;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void durable_cb(void *ctx, uint64_t job, uint64_t index)
+static void durable_cb(void *, uint64_t, uint64_t)
 {
-	(void)ctx;
-	(void)job;
-	(void)index;
 }
 
-static void full_cb(void *ctx, bool full)
+static void full_cb(void *, bool full)
 {
-	(void)ctx;
 	CHECK(!full);
 }
 
-static void fault_cb(void *ctx, const struct err *err)
+static void fault_cb(void *, const struct err *)
 {
-	(void)ctx;
-	(void)err;
 	UNREACHABLE("the disk works");
 }
 

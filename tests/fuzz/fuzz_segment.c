@@ -8,7 +8,6 @@
  * header rest    for a header, an offset and an XOR mask; otherwise records
  */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

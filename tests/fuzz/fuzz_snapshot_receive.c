@@ -62,32 +62,26 @@ int __wrap_store_verify_step(struct store_verify *verify, size_t bytes,
 			     struct err *err);
 void __wrap_store_verify_close(struct store_verify *verify);
 
-struct peer *__wrap_peers_find(struct peers *peers, uint64_t id)
+struct peer *__wrap_peers_find(struct peers *, uint64_t id)
 {
-	(void)peers;
 	return &now.peers[id - 1];
 }
 
-bool __wrap_peers_send(struct peers *peers, uint64_t id,
-		       const struct wire_message *m,
-		       struct entry *const *entries)
+bool __wrap_peers_send(struct peers *, uint64_t id,
+		       const struct wire_message *m, struct entry *const *)
 {
-	(void)peers;
-	(void)entries;
 	CHECK(id >= 1 && id <= PEERS && m->type == WIRE_SNAPSHOT_ACK);
 	return true;
 }
 
-int __wrap_fsync(int fd)
+int __wrap_fsync(int)
 {
-	(void)fd;
 	return 0;
 }
 
-int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb work_cb,
+int __wrap_uv_queue_work(uv_loop_t *, uv_work_t *work, uv_work_cb work_cb,
 			 uv_after_work_cb done_cb)
 {
-	(void)loop;
 	CHECK(now.work == NULL); /* One at a time. */
 	now.work = work;
 	now.work_cb = work_cb;
@@ -96,22 +90,18 @@ int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb work_cb,
 }
 
 int __wrap_store_verify_open(struct store_verify **out, const char *dir,
-			     struct err *err)
+			     struct err *)
 {
-	(void)err;
 	CHECK(strcmp(dir, now.receiver.dir) == 0);
 	*out = (struct store_verify *)(void *)&now;
 	return 0;
 }
 
-int __wrap_store_verify_step(struct store_verify *verify, size_t bytes,
-			     struct err *err)
+int __wrap_store_verify_step(struct store_verify *, size_t, struct err *err)
 {
 	static const int results[] = {0, -EBADMSG, 1, -EIO};
 	int rv = results[now.verify_result % ARRAY_SIZE(results)];
 
-	(void)verify;
-	(void)bytes;
 	now.verify_result = 0; /* The next call finishes. */
 	if (rv < 0) {
 		err_set(err, ERR_EXIT_CORRUPT, "x: corrupt");
@@ -119,21 +109,18 @@ int __wrap_store_verify_step(struct store_verify *verify, size_t bytes,
 	return rv;
 }
 
-void __wrap_store_verify_close(struct store_verify *verify)
+void __wrap_store_verify_close(struct store_verify *)
 {
-	(void)verify;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static bool wanted_cb(void *ctx, uint64_t index)
+static bool wanted_cb(void *, uint64_t index)
 {
-	(void)ctx;
 	return index != 0;
 }
 
-static void received_cb(void *ctx)
+static void received_cb(void *)
 {
-	(void)ctx;
 	now.received++;
 	fuzz_accept();
 }

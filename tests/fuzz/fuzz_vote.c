@@ -9,7 +9,6 @@
  *    rest    the first bytes of both slots
  */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

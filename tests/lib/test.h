@@ -24,7 +24,6 @@
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -52,7 +51,7 @@
 #define TEST(...) TEST_DEFINE(__VA_ARGS__, void *no_fixture, NULL, NULL, )
 
 #define TEST_DEFINE(name, parameter, set_up, tear_down, ...)                   \
-	static void name(__attribute__((unused)) parameter);                   \
+	static void name([[maybe_unused]] parameter);                          \
 	static void run_##name(void **state)                                   \
 	{                                                                      \
 		name(*state);                                                  \
@@ -61,7 +60,7 @@
 	{                                                                      \
 		test_register(#name, run_##name, set_up, tear_down);           \
 	}                                                                      \
-	static void name(__attribute__((unused)) parameter)
+	static void name([[maybe_unused]] parameter)
 
 void test_register(const char *name, CMUnitTestFunction run,
 		   CMFixtureFunction set_up, CMFixtureFunction tear_down);

@@ -19,11 +19,8 @@ static unsigned usual_members;
 
 /* ---- Requests ----------------------------------------------------------- */
 
-static void written_cb(struct proposal *p, int status,
-		       const struct command_result *result)
+static void written_cb(struct proposal *p, int, const struct command_result *)
 {
-	(void)status;
-	(void)result;
 	free(p);
 }
 

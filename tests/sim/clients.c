@@ -9,7 +9,6 @@
  * which write it observed.
  */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -382,7 +381,7 @@ static void record_effects(const struct client *client, uint64_t position,
 			      result == NULL ? HISTORY_UNKNOWN
 					     : token_of(result->inode.ino));
 		/* The source slot becomes empty. */
-		__attribute__((fallthrough));
+		[[fallthrough]];
 	case REMOVE:
 		history_write(FIRST_SLOT + client->at, moment, position,
 			      HISTORY_NOTHING);
@@ -634,7 +633,7 @@ static void find_files(struct client *client)
 			break;
 		}
 		/* Now resolve the source. */
-		__attribute__((fallthrough));
+		[[fallthrough]];
 	case CREATE:
 	case REMOVE:
 		set_name(c, 0, slots[client->at].name);

@@ -20,7 +20,7 @@ enum { RECORDED_MAX = 64 };
 void (*core_send_cb)(uint64_t id, const struct wire_message *m,
 		     struct entry *const *entries);
 
-__typeof__(peers_send) __real_peers_send, __wrap_peers_send;
+typeof(peers_send) __real_peers_send, __wrap_peers_send;
 
 /* The network is too late for the checks: a frame may wait in a queue. */
 bool __wrap_peers_send(struct peers *peers, uint64_t id,
@@ -78,12 +78,11 @@ int __wrap_consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 	return __real_consensus_receive(c, peer, epoch, m, entries, now_ms);
 }
 
-int core_replay(struct consensus *c, uint64_t id, uint64_t now_ms)
+int core_replay(struct consensus *c, uint64_t, uint64_t now_ms)
 {
 	size_t at = sim_random_below(RECORDED_MAX);
 	size_t i;
 
-	(void)id;
 	for (i = 0; i < RECORDED_MAX; i++, at = (at + 1) % RECORDED_MAX) {
 		struct recorded *h = &recorded[at];
 		const struct consensus_peer *peer = send_find_peer(c, h->from);
@@ -106,17 +105,16 @@ void core_clear_recorded(void)
 
 /* ---- Calls -------------------------------------------------------------- */
 
-int core_submit_no_op(struct consensus *c, uint64_t id, uint64_t now_ms)
+int core_submit_no_op(struct consensus *c, uint64_t, uint64_t now_ms)
 {
 	struct entry *entry = entry_new(ENTRY_BARRIER, 0);
 	const int rv = consensus_submit(c, &entry, 1, now_ms);
 
-	(void)id;
 	entry_unref(entry);
 	return rv;
 }
 
-int core_swap_first(struct consensus *c, uint64_t id, uint64_t now_ms)
+int core_swap_first(struct consensus *c, uint64_t, uint64_t now_ms)
 {
 	struct raft_configuration wanted =
 		configuration_copy(&c->raft.configuration);
@@ -124,7 +122,6 @@ int core_swap_first(struct consensus *c, uint64_t id, uint64_t now_ms)
 	struct raft_server own;
 	unsigned i = 0;
 
-	(void)id;
 	while (i < wanted.n && servers[i].id != c->config.id) {
 		i++;
 	}
@@ -136,12 +133,11 @@ int core_swap_first(struct consensus *c, uint64_t id, uint64_t now_ms)
 	return consensus_submit_change(c, &wanted, now_ms);
 }
 
-int core_submit_mixed_batch(struct consensus *c, uint64_t id, uint64_t now_ms)
+int core_submit_mixed_batch(struct consensus *c, uint64_t, uint64_t now_ms)
 {
 	struct entry *both[2];
 	int rv;
 
-	(void)id;
 	both[0] = entry_new(ENTRY_BARRIER, 0);
 	both[1] = configuration_entry(&c->raft.configuration);
 	rv = consensus_submit(c, both, 2, now_ms);

@@ -168,11 +168,8 @@ static void prepare(struct writer *w, struct store *store)
 	}
 }
 
-static int submit_raise(struct consensus *c, uint64_t id, uint64_t now_ms)
+static int submit_raise(struct consensus *, uint64_t, uint64_t)
 {
-	(void)c;
-	(void)id;
-	(void)now_ms;
 	assert_on_loop();
 	return cluster_version_raise(&machine_leader()->node->cluster_version,
 				     CLUSTER_VERSION_NEWEST);

@@ -98,9 +98,8 @@ void faults_make_uneven(void)
 	draw_speeds();
 }
 
-static void healed(struct sim_event *event)
+static void healed(struct sim_event *)
 {
-	(void)event;
 	faults_heal();
 }
 

@@ -6,7 +6,6 @@
  * Concurrent Objects" (1990). When the order of a register's writes is known,
  * each read can be checked on its own.
  */
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

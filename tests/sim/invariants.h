@@ -43,5 +43,5 @@ uint64_t invariants_applied_index(void);
 
 /* A violation prints its message and exits with this status. */
 enum { INVARIANT_EXIT_STATUS = 3 };
-_Noreturn void invariant_violated(const char *format, ...)
+[[noreturn]] void invariant_violated(const char *format, ...)
 	__attribute__((format(printf, 1, 2)));

@@ -77,9 +77,8 @@ bool lease_reads_is_waiting(const struct machine *m)
 	return readers[m->host->number].is_waiting;
 }
 
-static void read_at_some(struct sim_event *event)
+static void read_at_some(struct sim_event *)
 {
-	(void)event;
 	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
 		if (sim_chance(300)) {
 			(void)lease_reads_begin(&machines[i], false);

@@ -4,7 +4,7 @@
 #include "cluster/replica/rpc.h"
 #include "tests/sim/machine.h"
 
-#define WRAPPED(name) __typeof__(name) __real_##name, __wrap_##name
+#define WRAPPED(name) typeof(name) __real_##name, __wrap_##name
 
 WRAPPED(lease_holder_accept);
 WRAPPED(lease_leader_grant);

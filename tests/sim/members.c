@@ -25,9 +25,8 @@ struct member_request {
 static struct member_request request;
 static unsigned overlapping; /* Requests of members_overlap() in flight. */
 
-static void change_done(void *ctx, int status)
+static void change_done(void *, int status)
 {
-	(void)ctx;
 	request.busy = false;
 	request.status = status;
 	if (status == 0) {
@@ -47,9 +46,8 @@ void members_request(struct machine *m, enum node_change_op op,
 	machine_change(m, op, target, change_done, NULL);
 }
 
-static void overlap_done(void *ctx, int status)
+static void overlap_done(void *, int status)
 {
-	(void)ctx;
 	overlapping--;
 	request.done += status == 0;
 }

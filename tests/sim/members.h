@@ -3,8 +3,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "tests/sim/machine.h"
 
 void members_begin(void);

@@ -54,18 +54,16 @@ static void require(bool holds, const char *what)
 
 /* ---- Requests ----------------------------------------------------------- */
 
-static void written_cb(struct proposal *p, int status,
+static void written_cb(struct proposal *, int status,
 		       const struct command_result *result)
 {
-	(void)p;
 	free(encoded);
 	has_succeeded = status == 0 && result->code == 0;
 	is_answered = true;
 }
 
-static void read_cb(struct read_barrier *barrier, int status)
+static void read_cb(struct read_barrier *, int status)
 {
-	(void)barrier;
 	has_succeeded = status == 0;
 	is_answered = true;
 }

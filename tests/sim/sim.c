@@ -425,11 +425,8 @@ NOT_ANALYSED void assert_on_apply(void)
 }
 
 /* The simulator has one thread. It has no watchers, so theirs need not run. */
-int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
-		 void *arg)
+int thread_start(pthread_t *out, const char *name, void *(*)(void *), void *)
 {
-	(void)fn;
-	(void)arg;
 	CHECK(strcmp(name, "watch") == 0);
 	*out = pthread_self(); /* Joining it fails at once. */
 	return 0;
@@ -473,19 +470,16 @@ void cond_init(struct cond *cond)
 	memset(cond, 0, sizeof(*cond));
 }
 
-void cond_fini(struct cond *cond)
+void cond_fini(struct cond *)
 {
-	(void)cond;
 }
 
-void cond_signal(struct cond *cond)
+void cond_signal(struct cond *)
 {
-	(void)cond;
 }
 
-void cond_broadcast(struct cond *cond)
+void cond_broadcast(struct cond *)
 {
-	(void)cond;
 }
 
 /* Runs one event in place of blocking. Returns false if none is due. */
@@ -505,18 +499,15 @@ NOT_ANALYSED static bool wait_one_event(struct mutex *mutex, uint64_t until_us)
 	return any;
 }
 
-void cond_wait(struct cond *cond, struct mutex *mutex)
+void cond_wait(struct cond *, struct mutex *mutex)
 {
-	(void)cond;
 	CHECK(wait_one_event(mutex, UINT64_MAX));
 }
 
-int cond_wait_until(struct cond *cond, struct mutex *mutex,
-		    uint64_t deadline_ms)
+int cond_wait_until(struct cond *, struct mutex *mutex, uint64_t deadline_ms)
 {
 	struct sim_host *host = sim.host;
 
-	(void)cond;
 	if (host->powered_off || sim_host_ms(host) >= deadline_ms) {
 		return -ETIMEDOUT;
 	}

@@ -155,15 +155,13 @@ static void apply_due(struct sim_event *event)
 }
 
 /* The simulated log writer never applies entries itself. */
-bool applier_claim(struct applier *applier)
+bool applier_claim(struct applier *)
 {
-	(void)applier;
 	return false;
 }
 
-void applier_run_claimed(struct applier *applier)
+void applier_run_claimed(struct applier *)
 {
-	(void)applier;
 }
 
 void applier_push(struct applier *applier, struct entry *entry)

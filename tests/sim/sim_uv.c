@@ -45,9 +45,8 @@ uint64_t uv_now(const uv_loop_t *loop)
 	return sim_host_ms(sim_uv_host(loop));
 }
 
-void uv_update_time(uv_loop_t *loop)
+void uv_update_time(uv_loop_t *)
 {
-	(void)loop;
 }
 
 int uv_timer_init(uv_loop_t *loop, uv_timer_t *handle)
@@ -222,35 +221,27 @@ int uv_queue_work(uv_loop_t *loop, uv_work_t *request, uv_work_cb work_cb,
 /* ---- Name resolution and free space ------------------------------------- */
 
 /* Simulated hosts have only numeric addresses, so every lookup fails. */
-struct lookup *lookup_start(uv_loop_t *uv, const char *host, const char *port,
-			    lookup_cb cb, void *ctx)
+struct lookup *lookup_start(uv_loop_t *, const char *, const char *, lookup_cb,
+			    void *)
 {
-	(void)uv;
-	(void)host;
-	(void)port;
-	(void)cb;
-	(void)ctx;
 	return NULL;
 }
 
-void lookup_cancel(struct lookup *lookup)
+void lookup_cancel(struct lookup *)
 {
-	(void)lookup;
 	UNREACHABLE("no lookup has started");
 }
 
-int disk_free_bytes(const char *path, uint64_t *out)
+int disk_free_bytes(const char *, uint64_t *out)
 {
-	(void)path;
 	*out = sim.host->disk_full
 		       ? 0
 		       : (uint64_t)1 << (sim.host->disk_low ? 24 : 40);
 	return 0;
 }
 
-uint64_t disk_size_bytes(const char *path)
+uint64_t disk_size_bytes(const char *)
 {
-	(void)path;
 	return (uint64_t)1 << 40;
 }
 
@@ -259,8 +250,7 @@ uv_buf_t uv_buf_init(char *base, unsigned len)
 	return (uv_buf_t){.base = base, .len = len};
 }
 
-bool disk_is_btrfs(const char *path)
+bool disk_is_btrfs(const char *)
 {
-	(void)path;
 	return false;
 }

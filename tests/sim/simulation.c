@@ -58,7 +58,7 @@ static uint64_t fingerprint;
 static struct sim_event replay_event;
 static struct logger logger;
 
-__typeof__(write) __real_write, __wrap_write;
+typeof(write) __real_write, __wrap_write;
 
 /* Begins each line of a node's log with the simulated time and the host. */
 ssize_t __wrap_write(int fd, const void *buf, size_t len)

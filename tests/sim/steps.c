@@ -45,10 +45,9 @@ void obtain_lease(struct machine *m)
 static struct proposal proposal;
 static bool is_written;
 
-static void written_cb(struct proposal *p, int status,
+static void written_cb(struct proposal *, int status,
 		       const struct command_result *result)
 {
-	(void)p;
 	expect(status == 0 && result->code == 0, "a write succeeds");
 	is_written = true;
 }

@@ -212,11 +212,10 @@ static void script(void)
 	current->run();
 }
 
-int main(int argc, char **argv)
+int main(int, char **argv)
 {
 	unsigned failed = 0;
 
-	(void)argc;
 	runner_init(argv);
 	for (size_t i = 0; i < ARRAY_SIZE(tests); i++) {
 		const struct simulation_config config = {

@@ -432,11 +432,10 @@ static bool ends_as_expected(uint64_t seed, unsigned rule_off, bool is_stale)
 	return false;
 }
 
-int main(int argc, char **argv)
+int main(int, char **argv)
 {
 	bool all_passed = true;
 
-	(void)argc;
 	runner_init(argv);
 	printf("1..%zu\n", ARRAY_SIZE(scenarios));
 	for (size_t i = 0; i < ARRAY_SIZE(scenarios); i++) {

@@ -32,7 +32,7 @@ static int second_status;
 
 #define WAIT_UNTIL(condition, limit_s)                                         \
 	for (const uint64_t end_us =                                           \
-		     sim.now_us + (uint64_t)(limit_s)*SECOND_US;               \
+		     sim.now_us + (uint64_t)(limit_s) * SECOND_US;             \
 	     !(condition);) {                                                  \
 		expect(sim_step(end_us), #condition);                          \
 	}
@@ -388,10 +388,8 @@ static void restart_a_removed_learner_with_little_space(void)
 }
 
 /* The leader does this when a former member's first status message arrives. */
-static int send_notice(struct consensus *consensus, uint64_t id,
-		       uint64_t now_ms)
+static int send_notice(struct consensus *consensus, uint64_t id, uint64_t)
 {
-	(void)now_ms;
 	assert_on_loop();
 	peers_exclude(&machine_leader()->node->peers, id,
 		      consensus->raft.current_term);

@@ -166,11 +166,8 @@ static void read_before_writing(void)
 	write_early();
 }
 
-static int await_commits(struct consensus *c, uint64_t id, uint64_t now_ms)
+static int await_commits(struct consensus *, uint64_t, uint64_t)
 {
-	(void)c;
-	(void)id;
-	(void)now_ms;
 	assert_on_loop();
 	rpc_await_commits(&other->node->replica);
 	return 0;
@@ -388,13 +385,11 @@ static void lose_a_withdrawal(void)
 	read_within(leader, SECOND_US / 2);
 }
 
-static int deliver_old_replies(struct consensus *c, uint64_t id,
-			       uint64_t now_ms)
+static int deliver_old_replies(struct consensus *c, uint64_t id, uint64_t)
 {
 	struct replica *r = &leader->node->replica;
 	struct wire_message m = {.type = WIRE_PAIR_WITHDRAWN};
 
-	(void)now_ms;
 	assert_on_loop();
 	m.pair.term = consensus_term(c) - 1;
 	m.pair.index = r->pair.announced;
@@ -486,11 +481,10 @@ static bool passes(void)
 	return runner_passes(&config, SEEDS);
 }
 
-int main(int argc, char **argv)
+int main(int, char **argv)
 {
 	bool all_passed = true;
 
-	(void)argc;
 	runner_init(argv);
 	printf("1..%zu\n", ARRAY_SIZE(scenarios));
 	for (size_t i = 0; i < ARRAY_SIZE(scenarios); i++) {

@@ -41,11 +41,10 @@ static bool passes(unsigned number, enum fate leader, enum fate next)
 	return run.status == 0;
 }
 
-int main(int argc, char **argv)
+int main(int, char **argv)
 {
 	bool all_passed = true;
 
-	(void)argc;
 	runner_init(argv);
 	printf("1..%d\n", FATES * FATES);
 	for (unsigned i = 0; i < FATES * FATES; i++) {

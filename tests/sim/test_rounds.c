@@ -161,12 +161,11 @@ static bool passes(bool with_leases)
 	return run.status == 0;
 }
 
-int main(int argc, char **argv)
+int main(int, char **argv)
 {
 	const size_t n = ARRAY_SIZE(scenarios) * ARRAY_SIZE(layouts);
 	bool all_passed = true;
 
-	(void)argc;
 	runner_init(argv);
 	printf("1..%zu\n", n);
 	for (size_t i = 0; i < n; i++) {

@@ -78,10 +78,9 @@ static void power_off(struct machine *m)
 	machine_crash(m);
 }
 
-static void created_cb(struct proposal *p, int status,
+static void created_cb(struct proposal *, int status,
 		       const struct command_result *result)
 {
-	(void)p;
 	CHECK(status == 0 && result->code == 0);
 	is_created = true;
 }

@@ -42,10 +42,9 @@ static void think(void)
 		     NULL);
 }
 
-static void proposed_cb(struct proposal *p, int status,
+static void proposed_cb(struct proposal *, int status,
 			const struct command_result *result)
 {
-	(void)p;
 	count.transfers += is_transfer && status == 0 && result->code == 0;
 	free(encoded);
 	encoded = NULL;
@@ -141,12 +140,11 @@ static void prepare_ephemeral(struct store *store)
 	}
 }
 
-static void begin(struct sim_event *event)
+static void begin(struct sim_event *)
 {
 	struct machine *m = machine_pick();
 	struct sim_host *before;
 
-	(void)event;
 	if (m == NULL) {
 		think();
 		return;

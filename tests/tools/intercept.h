@@ -2,7 +2,6 @@
 #pragma once
 
 #include <linux/seccomp.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 struct intercepted {

@@ -14,8 +14,8 @@ int main(int argc, char **argv)
 	struct huffle_config config = {.bootstrap = 1,
 				       .request_timeout_ms = 60000};
 	char error[HUFFLE_ERROR_MAX];
-	__typeof__(huffle_open) *open_node;
-	__typeof__(huffle_set) *set;
+	typeof(huffle_open) *open_node;
+	typeof(huffle_set) *set;
 	struct huffle_node *node;
 	void *library;
 

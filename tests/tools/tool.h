@@ -3,7 +3,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -12,7 +11,7 @@
  * Prints a message, with strerror(error) unless `error` is 0, and exits with
  * status 2.
  */
-_Noreturn void tool_die(int error, const char *format, ...)
+[[noreturn]] void tool_die(int error, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
 /* Parses a decimal argument. Exits if it is invalid or out of range. */

@@ -24,7 +24,6 @@
 #include <getopt.h>
 #include <inttypes.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,9 +58,8 @@ struct watch {
 
 static volatile sig_atomic_t stop_requested;
 
-static void stop_cb(int number)
+static void stop_cb(int)
 {
-	(void)number;
 	stop_requested = 1;
 }
 

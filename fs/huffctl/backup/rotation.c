@@ -162,7 +162,7 @@ static void delete_old(const struct rotation *r, const struct backup *added,
 	free(others);
 }
 
-static _Noreturn void fail(const struct rotation *r, int rv)
+[[noreturn]] static void fail(const struct rotation *r, int rv)
 {
 	struct err err;
 

@@ -1,7 +1,6 @@
 /* Puts a time limit on calls into a mount, whose daemon may be stopped. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /*

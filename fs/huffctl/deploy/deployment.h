@@ -281,4 +281,4 @@ int attempt_run(struct deployment *d, struct err *err);
 /* ---- follow.c ---- */
 
 /* Makes an attempt after each change and each minute, and reports it. */
-_Noreturn void follow_source(struct deployment *d);
+[[noreturn]] void follow_source(struct deployment *d);

@@ -8,7 +8,7 @@
 
 #include "store/base/file.h"
 
-_Static_assert(sizeof(struct edit) == 512, "the record is one sector");
+static_assert(sizeof(struct edit) == 512, "the record is one sector");
 
 struct edit edit_load(void)
 {

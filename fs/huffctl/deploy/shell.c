@@ -59,8 +59,9 @@ static void mount_candidate(const struct deployment *d, const char *candidate)
 	}
 }
 
-static _Noreturn void execute(const struct deployment *d, const char *command,
-			      const char *candidate, int output)
+[[noreturn]] static void execute(const struct deployment *d,
+				 const char *command, const char *candidate,
+				 int output)
 {
 	(void)dup2(output, STDOUT_FILENO);
 	(void)dup2(output, STDERR_FILENO);

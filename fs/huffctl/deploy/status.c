@@ -283,9 +283,8 @@ int deploy_status(const struct arguments *args)
 	return is_ok ? 0 : ERR_EXIT_FAILURE;
 }
 
-static void set_true(const struct deploy_unit *unit, void *flag)
+static void set_true(const struct deploy_unit *, void *flag)
 {
-	(void)unit;
 	*(bool *)flag = true;
 }
 

@@ -22,7 +22,7 @@ struct step {
 static struct {
 	struct err err;
 	bool is_pruned;
-} * failure;
+} *failure;
 static bool is_in_step;
 
 void *step_share(size_t size)

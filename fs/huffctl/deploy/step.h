@@ -23,7 +23,7 @@ int step_run(void (*run)(void *data), void *data, const char *mount,
 	     struct err *err);
 
 /* Ends the step. Outside a step, prints the error and ends huffctl. */
-_Noreturn void step_fail(enum err_exit status, const char *format, ...)
+[[noreturn]] void step_fail(enum err_exit status, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
 /* Fails with `err` if `rv` is negative, and otherwise returns `rv`. */

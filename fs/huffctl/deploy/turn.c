@@ -23,7 +23,7 @@
 enum { TURN_EXTRA_MS = 30 * 1000 };
 
 /* Takes the lock, sends an errno or 0, and holds on until the channel ends. */
-static _Noreturn void hold(const struct deployment *d, int channel)
+[[noreturn]] static void hold(const struct deployment *d, int channel)
 {
 	int error;
 	int fd;

@@ -15,8 +15,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #define WORK_STAGED_LIST "offer"
 #define WORK_NEXT        "next"
 #define WORK_BASE        "base"

@@ -1,7 +1,6 @@
 /* Makes the node keep one earlier tree while huffctl needs it (.ctl/hold). */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /*

@@ -114,7 +114,7 @@ static bool terminate(const struct family *f)
 /* ---- The guard ---------------------------------------------------------- */
 
 /* Sends this process's ID to huffctl, and runs the command once it answers. */
-static _Noreturn void run_command(const struct group *g, int gate)
+[[noreturn]] static void run_command(const struct group *g, int gate)
 {
 	const pid_t self = getpid();
 	char byte;
@@ -166,7 +166,8 @@ static bool may_run(const struct family *f)
  * Runs the guard. It closes no inherited descriptor, because one may be in the
  * mount, where close() can hang.
  */
-static _Noreturn void run_guard(const struct group *g, pid_t parent, int gate)
+[[noreturn]] static void run_guard(const struct group *g, pid_t parent,
+				   int gate)
 {
 	struct lock_state *s = g->state;
 	struct family f = {.state = s};

@@ -38,8 +38,8 @@ struct holder {
 	_Atomic uint64_t probed_ms; /* When the last good probe began. */
 };
 
-static _Noreturn void give_up(const struct holder *h, enum err_exit status,
-			      const char *why)
+[[noreturn]] static void give_up(const struct holder *h, enum err_exit status,
+				 const char *why)
 {
 	err_set(&h->state->err, status, "%s/%s: %s", h->file.mount,
 		h->file.path, why);
@@ -210,9 +210,8 @@ static void *watch_name(void *holder)
 	return NULL;
 }
 
-static void on_alarm(int number)
+static void on_alarm(int)
 {
-	(void)number;
 }
 
 /* Like flock(2), but fails with -EINTR after `ms`. */

@@ -32,9 +32,8 @@ static int open_store(struct store **out, const struct datadir *datadir,
 	return store_open(out, &config, err);
 }
 
-static void print_finding(void *ctx, const char *record, const char *problem)
+static void print_finding(void *, const char *record, const char *problem)
 {
-	(void)ctx;
 	(void)printf("%s: %s\n", record, problem);
 }
 
@@ -226,7 +225,7 @@ static int verify_together(const struct parts *parts, struct err *err)
 /* Verifies each part with the daemon's reader, continuing after an error. */
 int inspect_verify(const struct arguments *args)
 {
-	static int (*const verify[])(struct parts * parts, struct err * err) = {
+	static int (*const verify[])(struct parts *parts, struct err *err) = {
 		verify_address,
 		verify_vote,
 		verify_log,

@@ -11,7 +11,6 @@
 #pragma once
 
 #include <dirent.h>
-#include <stdbool.h>
 
 struct scope; /* One path in the scope. */
 struct source;

@@ -121,11 +121,8 @@ static uint64_t stall_limit_ms(const struct arrival *a)
 
 static int64_t walked_bytes; /* nftw() passes no context. */
 
-static int add_size(const char *path, const struct stat *st, int type,
-		    struct FTW *position)
+static int add_size(const char *, const struct stat *st, int type, struct FTW *)
 {
-	(void)path;
-	(void)position;
 	walked_bytes += type == FTW_F ? st->st_size : 0;
 	return 0;
 }

@@ -17,8 +17,8 @@ enum {
 	BYTES_MAX = INVITATION_LIST_MAX + TOKEN_MAX + CHECKSUM_BYTES,
 };
 
-_Static_assert(sizeof(PREFIX) + BYTES_MAX * 4 / 3 + 1 < INVITATION_TEXT_MAX,
-	       "the longest invitation fits");
+static_assert(sizeof(PREFIX) + BYTES_MAX * 4 / 3 + 1 < INVITATION_TEXT_MAX,
+	      "the longest invitation fits");
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 			     "abcdefghijklmnopqrstuvwxyz0123456789-_";

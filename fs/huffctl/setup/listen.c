@@ -140,7 +140,7 @@ static int try_port(const char *address, struct sockaddr_storage *resolved)
 	return fd < 0 ? fd : close(fd);
 }
 
-static _Noreturn void reject_address(const char *option, const char *given)
+[[noreturn]] static void reject_address(const char *option, const char *given)
 {
 	output_die(ERR_EXIT_USAGE,
 		   "%s: '%s' is not an address that other machines "

@@ -13,7 +13,6 @@
  */
 #include <dirent.h>
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -728,11 +727,10 @@ static void delete_some(struct db *db, const struct change *c)
 	}
 }
 
-int db_write(struct db *db, const struct db_batch *batch, struct err *err)
+int db_write(struct db *db, const struct db_batch *batch, struct err *)
 {
 	size_t i;
 
-	(void)err;
 	CHECK(db->mode == DB_READ_WRITE);
 	db->batch++;
 	written = 0;

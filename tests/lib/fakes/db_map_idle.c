@@ -4,59 +4,45 @@
  */
 #include "store/db/db.h"
 
-uint64_t db_unflushed_bytes(struct db *db)
+uint64_t db_unflushed_bytes(struct db *)
 {
-	(void)db;
 	return 0;
 }
 
-uint64_t db_sequence(struct db *db)
+uint64_t db_sequence(struct db *)
 {
-	(void)db;
 	return 0;
 }
 
-bool db_has_snapshot_before(struct db *db, uint64_t sequence)
+bool db_has_snapshot_before(struct db *, uint64_t)
 {
-	(void)db;
-	(void)sequence;
 	return false;
 }
 
-bool db_compact_prepare(struct db *db)
+bool db_compact_prepare(struct db *)
 {
-	(void)db;
 	return true;
 }
 
-bool db_compact(struct db *db, uint8_t first, enum db_compact what)
+bool db_compact(struct db *, uint8_t, enum db_compact)
 {
-	(void)db;
-	(void)first;
-	(void)what;
 	return true;
 }
 
-void db_compact_stop(struct db *db)
+void db_compact_stop(struct db *)
 {
-	(void)db;
 }
 
-void db_set_auto_compaction(struct db *db, enum db_auto_compaction how)
+void db_set_auto_compaction(struct db *, enum db_auto_compaction)
 {
-	(void)db;
-	(void)how;
 }
 
-struct db_backlog db_backlog(struct db *db)
+struct db_backlog db_backlog(struct db *)
 {
-	(void)db;
 	return (struct db_backlog){0};
 }
 
-int db_manifest_convert(const char *dir, struct err *err)
+int db_manifest_convert(const char *, struct err *)
 {
-	(void)dir;
-	(void)err;
 	return 0;
 }

@@ -6,7 +6,6 @@
  * spans a program's child processes.
  */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>

@@ -19,7 +19,7 @@ EXPORT void rocksdb_write(void *db, const void *options, void *batch,
 void rocksdb_write(void *db, const void *options, void *batch, char **message)
 {
 	const char *path = getenv("SLOWAPPLY");
-	__typeof__(rocksdb_write) *next;
+	typeof(rocksdb_write) *next;
 
 	*(void **)&next = dlsym(RTLD_NEXT, "rocksdb_write");
 	while (path != NULL && access(path, F_OK) == 0) {

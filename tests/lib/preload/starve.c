@@ -20,7 +20,6 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -85,7 +84,7 @@ static void starve_at(const char *where)
 
 static bool is_loop_or_apply(void)
 {
-	static _Thread_local char name[16];
+	static thread_local char name[16];
 
 	/* A thread has the name of its creator at first. */
 	if (strcmp(name, "fs-worker") != 0) {

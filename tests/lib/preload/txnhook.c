@@ -4,7 +4,6 @@
  * after it, 3 for before the second, and so on. The command finds huffctl's
  * process ID in $HUFFCTL_PID.
  */
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -554,7 +554,7 @@ static void exclude(struct compare *c, const char *name)
 	tool_die(0, "unknown call '%s'", name);
 }
 
-static _Noreturn void usage(void)
+[[noreturn]] static void usage(void)
 {
 	tool_die(0, "usage: compare [-n SEQUENCES] [-S SEED] [-t SECONDS] "
 		    "[-m STEP] [-x CALL]... [-v] LOCAL MOUNT");

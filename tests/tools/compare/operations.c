@@ -122,53 +122,45 @@ static void fill(const struct op *o)
 
 /* ---- Names ----------------------------------------------------------- */
 
-static void run_access(const struct op *o, struct side *side, struct result *r)
+static void run_access(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, access(o->path, o->flags));
 }
 
-static void run_link(const struct op *o, struct side *side, struct result *r)
+static void run_link(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r,
 		     linkat(AT_FDCWD, o->path, AT_FDCWD, o->path2, o->flags));
 }
 
-static void run_mkdir(const struct op *o, struct side *side, struct result *r)
+static void run_mkdir(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, mkdir(o->path, o->mode));
 }
 
-static void run_mknod(const struct op *o, struct side *side, struct result *r)
+static void run_mknod(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, mknod(o->path, o->mode, 0));
 }
 
-static void run_rename(const struct op *o, struct side *side, struct result *r)
+static void run_rename(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, renameat2(AT_FDCWD, o->path, AT_FDCWD, o->path2,
 				  (unsigned)o->flags));
 }
 
-static void run_rmdir(const struct op *o, struct side *side, struct result *r)
+static void run_rmdir(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, rmdir(o->path));
 }
 
-static void run_symlink(const struct op *o, struct side *side, struct result *r)
+static void run_symlink(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, symlink(o->path2, o->path));
 }
 
-static void run_unlink(const struct op *o, struct side *side, struct result *r)
+static void run_unlink(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, unlink(o->path));
 }
 
@@ -205,9 +197,8 @@ static void record_listing(DIR *dir, struct result *r)
 	}
 }
 
-static void run_readdir(const struct op *o, struct side *side, struct result *r)
+static void run_readdir(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	record_listing(opendir(o->path), r);
 }
 
@@ -227,12 +218,10 @@ static void run_readdir_slot(const struct op *o, struct side *side,
 	record_listing(dir, r);
 }
 
-static void run_readlink(const struct op *o, struct side *side,
-			 struct result *r)
+static void run_readlink(const struct op *o, struct side *, struct result *r)
 {
 	ssize_t n = readlink(o->path, (char *)buffer, (size_t)o->len);
 
-	(void)side;
 	if (record(r, n) > 0) {
 		result_printf(r, " '%.*s'", (int)n, (const char *)buffer);
 	}
@@ -256,22 +245,19 @@ static struct timespec time_of(int kind)
 	return times[(size_t)kind % (sizeof(times) / sizeof(times[0]))];
 }
 
-static void run_chmod(const struct op *o, struct side *side, struct result *r)
+static void run_chmod(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, chmod(o->path, o->mode));
 }
 
 /* `offset` holds the owner and `len` the group. -1 leaves either unchanged. */
-static void run_chown(const struct op *o, struct side *side, struct result *r)
+static void run_chown(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, chown(o->path, (uid_t)o->offset, (gid_t)o->len));
 }
 
-static void run_lchown(const struct op *o, struct side *side, struct result *r)
+static void run_lchown(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, lchown(o->path, (uid_t)o->offset, (gid_t)o->len));
 }
 
@@ -286,12 +272,11 @@ static void run_fchown(const struct op *o, struct side *side, struct result *r)
 			       (gid_t)o->len));
 }
 
-static void run_utimens(const struct op *o, struct side *side, struct result *r)
+static void run_utimens(const struct op *o, struct side *, struct result *r)
 {
 	const struct timespec times[2] = {time_of(o->times[0]),
 					  time_of(o->times[1])};
 
-	(void)side;
 	(void)record(r, utimensat(AT_FDCWD, o->path, times, o->flags));
 }
 
@@ -314,19 +299,17 @@ static void record_stat(struct result *r, int rv, const struct stat *st)
 	}
 }
 
-static void run_stat(const struct op *o, struct side *side, struct result *r)
+static void run_stat(const struct op *o, struct side *, struct result *r)
 {
 	struct stat st;
 
-	(void)side;
 	record_stat(r, stat(o->path, &st), &st);
 }
 
-static void run_lstat(const struct op *o, struct side *side, struct result *r)
+static void run_lstat(const struct op *o, struct side *, struct result *r)
 {
 	struct stat st;
 
-	(void)side;
 	record_stat(r, lstat(o->path, &st), &st);
 }
 
@@ -338,11 +321,10 @@ static void run_fstat(const struct op *o, struct side *side, struct result *r)
 }
 
 /* The sizes differ between file systems, so only their sanity is compared. */
-static void run_statvfs(const struct op *o, struct side *side, struct result *r)
+static void run_statvfs(const struct op *o, struct side *, struct result *r)
 {
 	struct statvfs v;
 
-	(void)side;
 	if (record(r, statvfs(o->path, &v)) != 0) {
 		return;
 	}
@@ -356,17 +338,13 @@ static void run_statvfs(const struct op *o, struct side *side, struct result *r)
 		v.f_blocks == 0 ? " no blocks" : "");
 }
 
-static void run_truncate(const struct op *o, struct side *side,
-			 struct result *r)
+static void run_truncate(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, truncate(o->path, o->offset));
 }
 
-static void run_umask(const struct op *o, struct side *side, struct result *r)
+static void run_umask(const struct op *o, struct side *, struct result *)
 {
-	(void)side;
-	(void)r;
 	(void)umask(o->mode);
 }
 
@@ -395,10 +373,8 @@ void op_as_caller(void)
 	set_fs_user(caller);
 }
 
-static void run_user(const struct op *o, struct side *side, struct result *r)
+static void run_user(const struct op *o, struct side *, struct result *)
 {
-	(void)side;
-	(void)r;
 	caller = o->mode;
 	set_fs_user(caller);
 }
@@ -412,10 +388,8 @@ void op_reset_process(void)
 
 /* ---- Extended attributes --------------------------------------------- */
 
-static void run_getxattr(const struct op *o, struct side *side,
-			 struct result *r)
+static void run_getxattr(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	record_bytes(r, lgetxattr(o->path, o->name, buffer, (size_t)o->len));
 }
 
@@ -426,10 +400,8 @@ static void run_fgetxattr(const struct op *o, struct side *side,
 				  (size_t)o->len));
 }
 
-static void run_setxattr(const struct op *o, struct side *side,
-			 struct result *r)
+static void run_setxattr(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	fill(o);
 	(void)record(r, lsetxattr(o->path, o->name, buffer, (size_t)o->len,
 				  o->flags));
@@ -443,15 +415,12 @@ static void run_fsetxattr(const struct op *o, struct side *side,
 				  (size_t)o->len, o->flags));
 }
 
-static void run_removexattr(const struct op *o, struct side *side,
-			    struct result *r)
+static void run_removexattr(const struct op *o, struct side *, struct result *r)
 {
-	(void)side;
 	(void)record(r, lremovexattr(o->path, o->name));
 }
 
-static void run_listxattr(const struct op *o, struct side *side,
-			  struct result *r)
+static void run_listxattr(const struct op *o, struct side *, struct result *r)
 {
 	ssize_t n = llistxattr(o->path, (char *)buffer, (size_t)o->len);
 	char *names[NAMES_MAX];
@@ -459,7 +428,6 @@ static void run_listxattr(const struct op *o, struct side *side,
 	ssize_t at;
 	size_t i;
 
-	(void)side;
 	if (record(r, n) <= 0 || o->len == 0) {
 		return;
 	}

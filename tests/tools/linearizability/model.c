@@ -11,7 +11,7 @@
 
 #define LOCK_EXCLUSIVE (UINT64_C(1) << 63)
 
-_Static_assert(HISTORY_LOCK_CLIENTS_MAX < 63, "the top bit is LOCK_EXCLUSIVE");
+static_assert(HISTORY_LOCK_CLIENTS_MAX < 63, "the top bit is LOCK_EXCLUSIVE");
 
 bool history_is_read_only(const struct history_op *op)
 {

@@ -341,9 +341,8 @@ static void start_worker(struct worker *w)
 	}
 }
 
-static void stop_cb(int number)
+static void stop_cb(int)
 {
-	(void)number;
 	stop_requested = 1;
 }
 

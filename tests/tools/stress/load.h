@@ -3,7 +3,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { LOAD_THREADS_MAX = 256, LOAD_DIRS_MAX = 16 };

@@ -29,7 +29,7 @@
 
 enum { DURATION_MS_MAX = 24 * 3600 * 1000 };
 
-static _Noreturn void usage(void)
+[[noreturn]] static void usage(void)
 {
 	tool_die(0, "usage: loadcheck load [-j THREADS] [-t MILLISECONDS] "
 		    "[-S SEED] [-s] [-w] JOURNAL DIR...\n"

@@ -121,7 +121,7 @@ int storm_run(struct storm *storm, void (*run)(struct runner *r))
 	return atomic_load(&storm->failed) ? 1 : 0;
 }
 
-static _Noreturn void usage(void)
+[[noreturn]] static void usage(void)
 {
 	tool_die(0, "usage: storm model|names [-j PROCESSES] [-t SECONDS] "
 		    "[-S SEED] DIR...\n       storm tree DIR");

@@ -12,7 +12,6 @@
 #pragma once
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -43,7 +42,7 @@ uint64_t runner_random(struct runner *r, uint64_t limit);
 /* Returns false once the time is up or any process has failed. */
 bool runner_should_continue(const struct runner *r);
 /* Prints the message, signals the other processes to stop, and exits. */
-_Noreturn void runner_fail(const struct runner *r, const char *format, ...)
+[[noreturn]] void runner_fail(const struct runner *r, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
 /* Returns zeroed memory that is shared with child processes. */

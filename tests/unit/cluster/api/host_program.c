@@ -9,7 +9,6 @@
 #include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -165,9 +164,8 @@ static void exit_beside_slow_close(void)
 	wait_for_progress();
 }
 
-static void written_cb(void *ctx, int status)
+static void written_cb(void *, int status)
 {
-	(void)ctx;
 	CHECK(status == 0);
 }
 
@@ -177,9 +175,8 @@ static void exit_beside_slow_write(void)
 	CHECK(huffle_set_async(node, "a/k", "w", 1, written_cb, NULL) == 0);
 }
 
-static void exit_cb(void *ctx, int status)
+static void exit_cb(void *, int status)
 {
-	(void)ctx;
 	exit(status);
 }
 
@@ -190,10 +187,8 @@ static void exit_in_callback(void)
 	wait_for_ever();
 }
 
-static void hang_cb(void *ctx, int status)
+static void hang_cb(void *, int)
 {
-	(void)ctx;
-	(void)status;
 	(void)sem_post(&progress);
 	wait_for_ever();
 }
@@ -246,12 +241,10 @@ static void check_node_is_unchanged(void)
 	free(value);
 }
 
-static void block_cb(void *ctx, int status)
+static void block_cb(void *, int)
 {
 	struct huffle_event event;
 
-	(void)ctx;
-	(void)status;
 	check_blocking_calls_fail(-EDEADLK);
 	CHECK(huffle_watch_next(watcher, 0, &event) != -EDEADLK);
 	CHECK(huffle_wait(node, 0) == 0);

@@ -16,9 +16,9 @@
 #define FIXTURE struct fixture *f, set_up_one, tear_down
 
 /* Only the test's thread has faults, and each happens once. */
-static _Thread_local int write_error;
-static _Thread_local int sync_error;
-static _Thread_local void (*before_write)(struct fixture *f);
+static thread_local int write_error;
+static thread_local int sync_error;
+static thread_local void (*before_write)(struct fixture *f);
 static struct fixture *fixture;
 static pthread_t closer;
 
@@ -32,7 +32,7 @@ static bool fails_once(int *error)
 ssize_t __wrap_pwrite64(int fd, const void *buf, size_t n, off_t offset);
 ssize_t __wrap_pwrite64(int fd, const void *buf, size_t n, off_t offset)
 {
-	void (*hook)(struct fixture * f) = before_write;
+	void (*hook)(struct fixture *f) = before_write;
 
 	before_write = NULL;
 	if (hook != NULL) {

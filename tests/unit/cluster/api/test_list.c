@@ -76,12 +76,8 @@ TEST(bad_listings_are_rejected, ONE_NODE)
 	assert_null(e);
 }
 
-static void ignore(void *ctx, int status, uint64_t revision, size_t failed)
+static void ignore(void *, int, uint64_t, size_t)
 {
-	(void)ctx;
-	(void)status;
-	(void)revision;
-	(void)failed;
 }
 
 /* Each transaction replaces the directory's only entry. */

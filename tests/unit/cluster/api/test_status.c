@@ -32,10 +32,8 @@ int __wrap_fdatasync(int fd)
 	return is_disk_broken ? -1 : (int)syscall(SYS_fdatasync, fd);
 }
 
-static void done_cb(void *ctx, int status)
+static void done_cb(void *, int)
 {
-	(void)ctx;
-	(void)status;
 	wait_while(&is_callback_stuck);
 }
 

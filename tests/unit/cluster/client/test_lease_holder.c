@@ -21,9 +21,8 @@ static int protect_seen(int protection)
 			page_bytes, protection);
 }
 
-static void begin_next_term(int number)
+static void begin_next_term(int)
 {
-	(void)number;
 	assert_on_loop();
 	CHECK(protect_seen(PROT_READ | PROT_WRITE) == 0);
 	lease_holder_set_term(holder, TERM + 1);

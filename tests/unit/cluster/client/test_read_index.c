@@ -33,25 +33,22 @@ struct sent {
 
 static struct sent sent;
 
-static void ping(void *ctx, uint64_t term, uint64_t id)
+static void ping(void *, uint64_t term, uint64_t id)
 {
-	(void)ctx;
 	sent.ping_term = term;
 	sent.ping_id = id;
 	sent.pings++;
 }
 
-static bool request(void *ctx, uint64_t id)
+static bool request(void *, uint64_t id)
 {
-	(void)ctx;
 	sent.request_id = sent.cut ? 0 : id;
 	return !sent.cut;
 }
 
-static void answer(void *ctx, const struct read_index_remote *remote,
+static void answer(void *, const struct read_index_remote *remote,
 		   uint64_t index)
 {
-	(void)ctx;
 	sent.answer_peer = remote->peer;
 	sent.answer_id = remote->id;
 	sent.answer_index = index;

@@ -48,24 +48,21 @@ int __wrap_store_sessions(struct store *store, struct store_session_info *out,
 void __wrap_propose_add(struct propose *propose, struct proposal *p,
 			uint64_t now_ms);
 
-struct peer *__wrap_peers_find(struct peers *peers, uint64_t id)
+struct peer *__wrap_peers_find(struct peers *, uint64_t id)
 {
-	(void)peers;
 	return id < ARRAY_SIZE(current->peers) && current->peers[id].id != 0
 		       ? &current->peers[id]
 		       : NULL;
 }
 
-uint64_t __wrap_uv_now(const uv_loop_t *uv)
+uint64_t __wrap_uv_now(const uv_loop_t *)
 {
-	(void)uv;
 	return current->clock_ms;
 }
 
-int __wrap_store_sessions(struct store *store, struct store_session_info *out,
+int __wrap_store_sessions(struct store *, struct store_session_info *out,
 			  size_t *n)
 {
-	(void)store;
 	current->scans++;
 	if (current->sessions_rv == 0) {
 		memcpy(out, current->sessions,
@@ -75,10 +72,8 @@ int __wrap_store_sessions(struct store *store, struct store_session_info *out,
 	return current->sessions_rv;
 }
 
-void __wrap_propose_add(struct propose *propose, struct proposal *p,
-			uint64_t now_ms)
+void __wrap_propose_add(struct propose *, struct proposal *p, uint64_t now_ms)
 {
-	(void)propose;
 	assert_int_equal(now_ms, current->clock_ms);
 	assert_int_equal(p->command.type, COMMAND_SESSION_EXPIRE);
 	assert_null(current->proposed); /* One at a time. */

@@ -71,17 +71,15 @@ int __wrap_fsync(int fd)
 	return 0;
 }
 
-int __wrap_statfs64(const char *path, struct statfs *st)
+int __wrap_statfs64(const char *, struct statfs *st)
 {
-	(void)path;
 	*st = (struct statfs){.f_type = fixture->is_btrfs ? BTRFS_SUPER_MAGIC
 							  : 0};
 	return 0;
 }
 
-int __wrap_syncfs(int fd)
+int __wrap_syncfs(int)
 {
-	(void)fd;
 	fixture->commits++;
 	return 0;
 }

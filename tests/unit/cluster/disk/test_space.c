@@ -53,9 +53,8 @@ int __wrap_ballast_reserve(const struct ballast *ballast)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void idle_cb(void *ctx)
+static void idle_cb(void *)
 {
-	(void)ctx;
 }
 
 static int set_up(void **state)

@@ -28,9 +28,8 @@ ssize_t __wrap_pread64(int fd, void *buf, size_t n, off_t offset)
 
 int __wrap_disk_free_bytes(const char *path, uint64_t *out);
 
-int __wrap_disk_free_bytes(const char *path, uint64_t *out)
+int __wrap_disk_free_bytes(const char *, uint64_t *out)
 {
-	(void)path;
 	*out = free_bytes;
 	return 0;
 }

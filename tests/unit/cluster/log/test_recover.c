@@ -20,8 +20,8 @@ static int unreadable_fd;
 static bool next_opendir_fails;
 
 /* Whether this thread has written or removed a file since its last sync. */
-static _Thread_local bool has_written;
-static _Thread_local bool has_removed;
+static thread_local bool has_written;
+static thread_local bool has_removed;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_fstat64(int fd, struct stat *st);

@@ -47,9 +47,8 @@ void __wrap_membership_submit(struct membership *member,
 }
 
 int __wrap_datadir_set_address(struct datadir *datadir, const char *address,
-			       struct err *err)
+			       struct err *)
 {
-	(void)err;
 	current->saves++;
 	(void)snprintf(current->saved, sizeof(current->saved), "%s", address);
 	if (current->save_rv == 0) {

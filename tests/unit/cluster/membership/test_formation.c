@@ -21,9 +21,8 @@ struct fixture {
 
 static struct fixture f;
 
-static void create_cb(void *ctx)
+static void create_cb(void *)
 {
-	(void)ctx;
 	f.created++;
 }
 

@@ -10,9 +10,8 @@ static uint64_t now_ms = 1;
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 uint64_t __wrap_uv_now(const uv_loop_t *loop);
 
-uint64_t __wrap_uv_now(const uv_loop_t *loop)
+uint64_t __wrap_uv_now(const uv_loop_t *)
 {
-	(void)loop;
 	return now_ms;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

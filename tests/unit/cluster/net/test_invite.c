@@ -5,11 +5,10 @@
 #include "tests/lib/fixtures/peer_fixture.h"
 #include "tests/lib/test.h"
 
-static void invited_cb(void *ctx, int error, const struct wire_hello *hello)
+static void invited_cb(void *ctx, int error, const struct wire_hello *)
 {
 	struct side *side = ctx;
 
-	(void)hello;
 	side->invited = error;
 }
 

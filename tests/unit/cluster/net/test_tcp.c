@@ -102,9 +102,8 @@ static void connection_cb(uv_stream_t *listener, int status)
 	f->accept_rv = tcp_accept(&f->b.stream, &config, listener);
 }
 
-static void deadline_cb(uv_timer_t *timer)
+static void deadline_cb(uv_timer_t *)
 {
-	(void)timer;
 	fail_msg("%s", "nothing happens");
 }
 

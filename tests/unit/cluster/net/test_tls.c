@@ -22,9 +22,8 @@ static struct {
 	unsigned key_shares; /* Finished handshakes with an ephemeral key. */
 } seen;
 
-static void observe_cb(const SSL *ssl, int where, int rv)
+static void observe_cb(const SSL *ssl, int where, int)
 {
-	(void)rv;
 	if (where == SSL_CB_HANDSHAKE_DONE &&
 	    SSL_get_negotiated_group((SSL *)ssl) != NID_undef) {
 		seen.key_shares++;

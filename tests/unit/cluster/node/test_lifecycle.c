@@ -18,9 +18,8 @@ static bool log_is_full;
 static atomic_bool reading;
 static atomic_bool closed_meanwhile;
 
-static void nothing(void *arg)
+static void nothing(void *)
 {
-	(void)arg;
 }
 
 /* Linked in place of the real functions with --wrap. */
@@ -48,17 +47,11 @@ int __wrap_log_open(struct log **out, const struct log_config *config,
 	return rv;
 }
 
-int __wrap_log_read(struct log *log, uint64_t first, size_t n, size_t max_bytes,
-		    struct entry **out, size_t *n_out)
+int __wrap_log_read(struct log *, uint64_t, size_t, size_t, struct entry **,
+		    size_t *)
 {
 	uint64_t end_ms = clock_ms() + READING_MS;
 
-	(void)log;
-	(void)first;
-	(void)n;
-	(void)max_bytes;
-	(void)out;
-	(void)n_out;
 	atomic_store(&reading, true);
 	while (!atomic_load(&closed_meanwhile) && clock_ms() < end_ms) {
 		(void)poll(NULL, 0, 1);

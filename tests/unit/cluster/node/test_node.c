@@ -402,10 +402,8 @@ TEST(reserved_inode_numbers_are_not_reused, NODE_FIXTURE)
 	assert_true(second > first + 1);
 }
 
-static void never_called(struct read_barrier *barrier, int status)
+static void never_called(struct read_barrier *, int)
 {
-	(void)barrier;
-	(void)status;
 	fail();
 }
 
@@ -421,22 +419,16 @@ TEST(a_lone_leader_passes_read_barriers_at_once, NODE_FIXTURE)
 
 enum { UNKNOWN_COMMAND_TYPE = 250 };
 
-static void log_durable(void *ctx, uint64_t job, uint64_t index)
+static void log_durable(void *, uint64_t, uint64_t)
 {
-	(void)ctx;
-	(void)job;
-	(void)index;
 }
 
-static void log_full(void *ctx, bool full)
+static void log_full(void *, bool)
 {
-	(void)ctx;
-	(void)full;
 }
 
-static void log_fault(void *ctx, const struct err *err)
+static void log_fault(void *, const struct err *err)
 {
-	(void)ctx;
 	(void)err; /* The test notices that the entries are missing. */
 }
 

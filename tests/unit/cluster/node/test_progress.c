@@ -23,9 +23,8 @@ static void assert_no_delay(struct progress_since delays)
 }
 
 /* An idle follower that has had its leader for an hour. */
-static int set_up(void **state)
+static int set_up(void **)
 {
-	(void)state;
 	progress = (struct progress){0};
 	in = (struct progress_input){
 		.now_ms = 1,

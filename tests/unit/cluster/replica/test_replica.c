@@ -83,17 +83,15 @@ void __wrap_consensus_view(const struct consensus *c,
 
 unsigned __wrap_store_throttle_rate(struct store *store);
 
-unsigned __wrap_store_throttle_rate(struct store *store)
+unsigned __wrap_store_throttle_rate(struct store *)
 {
-	(void)store;
 	return throttle;
 }
 
 uint64_t __wrap_propose_queued_bytes(const struct propose *propose);
 
-uint64_t __wrap_propose_queued_bytes(const struct propose *propose)
+uint64_t __wrap_propose_queued_bytes(const struct propose *)
 {
-	(void)propose;
 	return queued_bytes;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -194,11 +192,8 @@ struct round {
 
 static struct round *pinging;
 
-static void count_ping(void *ctx, uint64_t term, uint64_t id)
+static void count_ping(void *, uint64_t, uint64_t)
 {
-	(void)ctx;
-	(void)term;
-	(void)id;
 	pinging->pings++;
 }
 
@@ -333,9 +328,8 @@ static void await_reservation(struct node_fixture *f)
 	} while (!is_full);
 }
 
-static void do_nothing(void *arg)
+static void do_nothing(void *)
 {
-	(void)arg;
 }
 
 /* Proposes a command, and waits until the loop has put it into the log. */

@@ -30,9 +30,8 @@ static uint64_t submit(void)
 }
 
 /* Submits entries until the other voter counts as lagging. */
-static int set_up(void **state)
+static int set_up(void **)
 {
-	(void)state;
 	throttle = (struct apply_throttle){0};
 	input = (struct throttle_input){
 		.view = {.leader = 1,

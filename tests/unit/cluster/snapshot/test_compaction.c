@@ -60,15 +60,13 @@ int __wrap_consensus_compact(struct consensus *c, uint64_t index,
 			     uint64_t now_ms);
 void __wrap_log_compact(struct log *log, uint64_t index);
 
-uint64_t __wrap_store_applied_index(struct store *store)
+uint64_t __wrap_store_applied_index(struct store *)
 {
-	(void)store;
 	return now->applied;
 }
 
-int __wrap_store_flush(struct store *store, uint64_t *index)
+int __wrap_store_flush(struct store *, uint64_t *index)
 {
-	(void)store;
 	now->flushes++;
 	if (now->flush_rv == 0) {
 		*index = now->applied;
@@ -76,62 +74,51 @@ int __wrap_store_flush(struct store *store, uint64_t *index)
 	return now->flush_rv;
 }
 
-void __wrap_store_usage(struct store *store, struct store_usage *out)
+void __wrap_store_usage(struct store *, struct store_usage *out)
 {
-	(void)store;
 	*out = (struct store_usage){.bytes = now->used};
 }
 
-uint64_t __wrap_store_disk_bytes(struct store *store)
+uint64_t __wrap_store_disk_bytes(struct store *)
 {
-	(void)store;
 	return now->used;
 }
 
-unsigned __wrap_store_throttle_rate(struct store *store)
+unsigned __wrap_store_throttle_rate(struct store *)
 {
-	(void)store;
 	return now->throttle_rate;
 }
 
-bool __wrap_store_reclaim(struct store *store)
+bool __wrap_store_reclaim(struct store *)
 {
-	(void)store;
 	now->reclaims++;
 	return !now->cannot_reclaim;
 }
 
-uint64_t __wrap_store_reclaimable(struct store *store)
+uint64_t __wrap_store_reclaimable(struct store *)
 {
-	(void)store;
 	return now->reclaimable;
 }
 
-void __wrap_store_compact_names(struct store *store)
+void __wrap_store_compact_names(struct store *)
 {
-	(void)store;
 }
 
-void __wrap_store_reclaim_stop(struct store *store)
+void __wrap_store_reclaim_stop(struct store *)
 {
-	(void)store;
 	now->reclaim_stops++;
 }
 
-void __wrap_store_set_auto_compaction(struct store *store,
+void __wrap_store_set_auto_compaction(struct store *,
 				      enum store_auto_compaction wanted)
 {
-	(void)store;
 	now->mode_changes++;
 	now->mode = wanted;
 }
 
-int __wrap_consensus_compact(struct consensus *c, uint64_t index,
-			     unsigned trailing, uint64_t *forget,
-			     uint64_t now_ms)
+int __wrap_consensus_compact(struct consensus *, uint64_t index,
+			     unsigned trailing, uint64_t *forget, uint64_t)
 {
-	(void)c;
-	(void)now_ms;
 	if (now->compact_rv != 0) {
 		return now->compact_rv;
 	}
@@ -141,9 +128,8 @@ int __wrap_consensus_compact(struct consensus *c, uint64_t index,
 	return 0;
 }
 
-void __wrap_log_compact(struct log *log, uint64_t index)
+void __wrap_log_compact(struct log *, uint64_t index)
 {
-	(void)log;
 	now->discarded = index;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

@@ -139,10 +139,9 @@ int __wrap_datadir_switch(struct datadir *datadir, uint64_t index,
 	return current->sync_rv;
 }
 
-int __wrap_log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
+int __wrap_log_entry_info(const struct log *, uint64_t index, uint64_t *term,
 			  enum entry_type *type)
 {
-	(void)log;
 	assert_int_equal(index, current->index);
 	if (current->log_term == 0) {
 		return -ENOENT;
@@ -152,21 +151,18 @@ int __wrap_log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 	return 0;
 }
 
-void __wrap_log_compact(struct log *log, uint64_t index)
+void __wrap_log_compact(struct log *, uint64_t index)
 {
-	(void)log;
 	current->compacted = index;
 }
 
-size_t __wrap_log_queued_bytes(const struct log *log)
+size_t __wrap_log_queued_bytes(const struct log *)
 {
-	(void)log;
 	return current->queued;
 }
 
-void __wrap_log_reset(struct log *log, uint64_t index)
+void __wrap_log_reset(struct log *, uint64_t index)
 {
-	(void)log;
 	current->reset = index;
 }
 
@@ -180,47 +176,33 @@ int __wrap_replica_open_applier(struct replica *r)
 	return current->applier_rv;
 }
 
-void __wrap_propose_set_target(struct propose *propose,
-			       enum propose_target target, uint64_t term,
-			       uint64_t leader, uint64_t epoch)
+void __wrap_propose_set_target(struct propose *, enum propose_target target,
+			       uint64_t, uint64_t, uint64_t)
 {
-	(void)propose;
-	(void)term;
-	(void)leader;
-	(void)epoch;
 	assert_int_equal(target, PROPOSE_NO_LEADER);
 	current->leader_cleared++;
 }
 
-void __wrap_propose_entries_skipped(struct propose *propose)
+void __wrap_propose_entries_skipped(struct propose *)
 {
-	(void)propose;
 	/* Otherwise the proposals would be sent again. */
 	assert_int_equal(current->leader_cleared, 1);
 	current->skipped++;
 }
 
-void __wrap_read_index_set_leader(struct read_index *read_index,
+void __wrap_read_index_set_leader(struct read_index *,
 				  const struct read_index_leader *leader,
-				  const uint64_t *voters, unsigned n_voters)
+				  const uint64_t *, unsigned)
 {
-	(void)read_index;
-	(void)voters;
-	(void)n_voters;
 	assert_int_equal(leader->role, READ_INDEX_NO_LEADER);
 	current->reads_paused++;
 }
 
-int __wrap_stored_state_load(struct consensus_start *out,
-			     const struct vote *vote, struct log *log,
-			     struct store *store)
+int __wrap_stored_state_load(struct consensus_start *, const struct vote *,
+			     struct log *, struct store *)
 {
 	const struct replica *r = &current->replica;
 
-	(void)out;
-	(void)vote;
-	(void)log;
-	(void)store;
 	CHECK(current->left == 0); /* The applier must have drained. */
 	/* The log must be durable, unless no core will start. */
 	CHECK(current->queued == 0 || r->phase == REPLICA_CLOSING ||
@@ -228,10 +210,8 @@ int __wrap_stored_state_load(struct consensus_start *out,
 	return current->load_rv;
 }
 
-int __wrap_replica_start(struct replica *r,
-			 const struct consensus_start *stored)
+int __wrap_replica_start(struct replica *r, const struct consensus_start *)
 {
-	(void)stored;
 	assert_null(r->consensus);
 	current->cores++;
 	if (current->core_rv == 0) {
@@ -241,9 +221,8 @@ int __wrap_replica_start(struct replica *r,
 	return current->core_rv;
 }
 
-void __wrap_stored_state_free(struct consensus_start *stored)
+void __wrap_stored_state_free(struct consensus_start *)
 {
-	(void)stored;
 	current->released++;
 }
 
@@ -261,9 +240,8 @@ void __wrap_snapshot_receiver_installed(struct snapshot_receiver *receiver,
 	current->reported = rv;
 }
 
-uint64_t __wrap_vote_term(const struct vote *vote)
+uint64_t __wrap_vote_term(const struct vote *)
 {
-	(void)vote;
 	return current->vote_term;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

@@ -64,20 +64,18 @@ bool __wrap_peers_send(struct peers *peers, uint64_t id,
 int __wrap_fsync(int fd);
 int __real_fsync(int fd);
 
-struct peer *__wrap_peers_find(struct peers *peers, uint64_t id)
+struct peer *__wrap_peers_find(struct peers *, uint64_t id)
 {
-	(void)peers;
 	if (!now->connected) {
 		return NULL;
 	}
 	return id == PEER ? &now->peer : &now->other;
 }
 
-bool __wrap_peers_send(struct peers *peers, uint64_t id,
+bool __wrap_peers_send(struct peers *, uint64_t id,
 		       const struct wire_message *m,
 		       struct entry *const *entries)
 {
-	(void)peers;
 	assert_null(entries);
 	assert_int_equal(m->type, WIRE_SNAPSHOT_ACK);
 	assert_true(now->n_acks < ACKS_MAX);

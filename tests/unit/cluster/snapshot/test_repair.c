@@ -349,10 +349,8 @@ TEST(an_old_vote_prevents_a_repair, FIXTURE)
 	assert_non_null(strstr(f->error, "is older than the log or the"));
 }
 
-static void ignore_full(void *ctx, bool full)
+static void ignore_full(void *, bool)
 {
-	(void)ctx;
-	(void)full;
 }
 
 /* Otherwise it would lose entries that it has acknowledged. */

@@ -27,28 +27,23 @@ uint64_t __wrap_log_first(const struct log *log);
 uint64_t __wrap_log_disk_bytes(const struct log *log);
 void __wrap_store_usage(struct store *store, struct store_usage *out);
 
-void __wrap_consensus_view(const struct consensus *c,
-			   struct consensus_view *out)
+void __wrap_consensus_view(const struct consensus *, struct consensus_view *out)
 {
-	(void)c;
 	*out = current->view;
 }
 
-uint64_t __wrap_log_first(const struct log *log)
+uint64_t __wrap_log_first(const struct log *)
 {
-	(void)log;
 	return current->log_first;
 }
 
-uint64_t __wrap_log_disk_bytes(const struct log *log)
+uint64_t __wrap_log_disk_bytes(const struct log *)
 {
-	(void)log;
 	return current->log_bytes;
 }
 
-void __wrap_store_usage(struct store *store, struct store_usage *out)
+void __wrap_store_usage(struct store *, struct store_usage *out)
 {
-	(void)store;
 	*out = (struct store_usage){.bytes = current->used};
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

@@ -22,16 +22,14 @@ static atomic_bool has_returned;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 uint64_t __wrap_store_revision(const struct store *store);
-uint64_t __wrap_store_revision(const struct store *store)
+uint64_t __wrap_store_revision(const struct store *)
 {
-	(void)store;
 	return revision;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void count_call(void *ctx)
+static void count_call(void *)
 {
-	(void)ctx;
 	(void)sem_post(&called);
 }
 
@@ -42,9 +40,8 @@ static void await_call(void)
 	assert_int_equal(sem_timedwait(&called, &deadline), 0);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-	(void)state;
 	revision = START;
 	has_returned = false;
 	fixture = fixture_new();
@@ -53,9 +50,8 @@ static int set_up(void **state)
 	return sem_init(&called, 0, 0) | sem_init(&resumed, 0, 0);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-	(void)state;
 	if (watcher != NULL) {
 		watcher_close(watcher);
 	}

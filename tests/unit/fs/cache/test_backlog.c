@@ -13,9 +13,8 @@ static void wake_cb(void *waiter, int status)
 	*(int *)waiter = status;
 }
 
-static void ready_cb(void *ctx)
+static void ready_cb(void *)
 {
-	(void)ctx;
 	ready_calls++;
 }
 

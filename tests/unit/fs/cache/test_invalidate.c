@@ -46,10 +46,9 @@ static struct fixture *current;
 
 /* ---- Fake kernel, store and helper ------------------------------------ */
 
-int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino,
+int fuse_lowlevel_notify_inval_inode(struct fuse_session *, fuse_ino_t ino,
 				     off_t off, off_t len)
 {
-	(void)se;
 	assert_int_equal(off, -1); /* Invalidating pages could block. */
 	assert_int_equal(len, 0);
 	mutex_lock(&current->lock);
@@ -67,14 +66,11 @@ int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino,
 	return -ENOENT; /* Must be treated like success. */
 }
 
-int store_lookup(struct store *store, const struct store_view *view,
-		 uint64_t parent, const char *name, size_t name_len,
-		 struct inode *out)
+int store_lookup(struct store *, const struct store_view *, uint64_t parent,
+		 const char *name, size_t name_len, struct inode *out)
 {
 	int rv;
 
-	(void)store;
-	(void)view;
 	assert_int_equal(parent, PARENT);
 	assert_true(name_len == 1 && strchr("abm", name[0]) != NULL);
 	mutex_lock(&current->lock);
@@ -85,26 +81,21 @@ int store_lookup(struct store *store, const struct store_view *view,
 }
 
 /* Every directory is a child of the root. posix/deep.sh tests deeper ones. */
-int store_getattr(struct store *store, const struct store_view *view,
-		  uint64_t ino, struct inode *out)
+int store_getattr(struct store *, const struct store_view *, uint64_t ino,
+		  struct inode *out)
 {
-	(void)store;
-	(void)view;
 	*out = (struct inode){.ino = ino, .parent = STORE_ROOT_INO};
 	return 0;
 }
 
-uint64_t store_revision(const struct store *store)
+uint64_t store_revision(const struct store *)
 {
-	(void)store;
 	return REVISION;
 }
 
-int revalidate_open(struct revalidator **out, struct store *store,
-		    const char *mountpoint, const struct logger *logger)
+int revalidate_open(struct revalidator **out, struct store *,
+		    const char *mountpoint, const struct logger *)
 {
-	(void)store;
-	(void)logger;
 	if (mountpoint == NULL) {
 		return -ENOENT;
 	}
@@ -112,32 +103,27 @@ int revalidate_open(struct revalidator **out, struct store *store,
 	return 0;
 }
 
-void revalidate_close(struct revalidator *reval)
+void revalidate_close(struct revalidator *)
 {
-	(void)reval;
 }
 
-void revalidate_cancel(struct revalidator *reval)
+void revalidate_cancel(struct revalidator *)
 {
-	(void)reval;
 }
 
-bool revalidate_is_helper(const struct revalidator *reval, pid_t tid)
+bool revalidate_is_helper(const struct revalidator *, pid_t tid)
 {
-	(void)reval;
 	return tid == HELPER_TID;
 }
 
-int revalidate_name(struct revalidator *reval, uint64_t parent,
-		    const char *name, uint64_t cached)
+int revalidate_name(struct revalidator *, uint64_t parent, const char *name,
+		    uint64_t)
 {
 	struct fixture *f = current;
 	struct cache_ref ref;
 	struct inode inode;
 	bool fails;
 
-	(void)reval;
-	(void)cached;
 	mutex_lock(&f->lock);
 	fails = name[0] != 'm' && f->failures_left > 0;
 	f->failures_left -= fails ? 1 : 0;

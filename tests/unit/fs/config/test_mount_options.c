@@ -131,9 +131,8 @@ TEST(cache_takes_whole_seconds)
 
 /* An unknown_cb that accepts "ours" without a value. */
 static int handle_ours(void *ctx, const char *name, const char *value,
-		       const char *origin)
+		       const char *)
 {
-	(void)origin;
 	if (strcmp(name, "ours") != 0) {
 		return -ENOENT;
 	}

@@ -245,9 +245,8 @@ static int set_up(void **state)
 	return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-	(void)state;
 	assert_int_equal(chdir(fixture.before), 0);
 	tempdir_remove(fixture.dir);
 	return 0;

@@ -4,7 +4,7 @@
 #include "tests/lib/fakes/fuse_fake.h"
 #include "tests/lib/test.h"
 
-static _Thread_local bool lacks_memory;
+static thread_local bool lacks_memory;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 void *__real_malloc(size_t size);

@@ -87,16 +87,14 @@ static int report_failure(struct daemon *daemon)
 	return 0;
 }
 
-static int die(struct daemon *daemon)
+static int die(struct daemon *)
 {
-	(void)daemon;
 	(void)raise(SIGKILL);
 	return 0;
 }
 
-static int exit_silently(struct daemon *daemon)
+static int exit_silently(struct daemon *)
 {
-	(void)daemon;
 	return 0;
 }
 

@@ -22,10 +22,9 @@ static struct lock_identity unlocked;
 void __wrap_cleanup_unlock(struct cleanups *cleanups,
 			   const struct lock_identity *identity, bool gone);
 
-void __wrap_cleanup_unlock(struct cleanups *cleanups,
+void __wrap_cleanup_unlock(struct cleanups *,
 			   const struct lock_identity *identity, bool gone)
 {
-	(void)cleanups;
 	assert_true(gone);
 	unlocked_n++;
 	unlocked = *identity;

@@ -22,10 +22,8 @@ uint64_t __wrap_clock_ms(void)
 }
 
 int __wrap_cond_wait_until(struct cond *cond, struct mutex *mutex, uint64_t ms);
-int __wrap_cond_wait_until(struct cond *cond, struct mutex *mutex, uint64_t ms)
+int __wrap_cond_wait_until(struct cond *, struct mutex *, uint64_t ms)
 {
-	(void)cond;
-	(void)mutex;
 	now_ms = ms;
 	waits++;
 	return -ETIMEDOUT;

@@ -20,10 +20,9 @@ static struct {
 void __wrap_waiters_cancelled(struct waiters *waiters, uint64_t id, int status,
 			      bool waited);
 
-void __wrap_waiters_cancelled(struct waiters *waiters, uint64_t id, int status,
+void __wrap_waiters_cancelled(struct waiters *, uint64_t id, int status,
 			      bool waited)
 {
-	(void)waiters;
 	reported.id = id;
 	reported.status = status;
 	reported.waited = waited;

@@ -17,10 +17,9 @@ static uint64_t cancelled_id;
 void __wrap_cleanup_cancel(struct cleanups *cleanups,
 			   const struct command *lock, uint64_t id);
 
-void __wrap_cleanup_cancel(struct cleanups *cleanups,
-			   const struct command *lock, uint64_t id)
+void __wrap_cleanup_cancel(struct cleanups *, const struct command *lock,
+			   uint64_t id)
 {
-	(void)cleanups;
 	assert_int_equal(lock->ino, INO);
 	assert_int_equal(lock->session, SESSION);
 	cancels_n++;

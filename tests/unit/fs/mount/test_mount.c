@@ -147,9 +147,8 @@ int fuse_session_mount(struct fuse_session *se, const char *mountpoint)
 struct fuse_session *
 fuse_session_new_versioned(struct fuse_args *args,
 			   const struct fuse_lowlevel_ops *op, size_t op_size,
-			   struct libfuse_version *version, void *userdata)
+			   struct libfuse_version *, void *userdata)
 {
-	(void)version;
 	return create_session(args, op, op_size, userdata);
 }
 #else
@@ -247,24 +246,20 @@ void fuse_session_destroy(struct fuse_session *se)
 	current->sessions--;
 }
 
-void *fuse_req_userdata(fuse_req_t req)
+void *fuse_req_userdata(fuse_req_t)
 {
-	(void)req;
 	return &current->fs->requests;
 }
 
-int fuse_reply_entry(fuse_req_t req, const struct fuse_entry_param *e)
+int fuse_reply_entry(fuse_req_t, const struct fuse_entry_param *)
 {
-	(void)req;
-	(void)e;
 	return current->reply_rv;
 }
 
 /* ---- The node --------------------------------------------------------- */
 
-void node_status(struct node *node, struct node_status *out)
+void node_status(struct node *, struct node_status *out)
 {
-	(void)node;
 	*out = (struct node_status){
 		.state = (enum node_state)atomic_load(&current->state),
 		.has_quorum = atomic_load(&current->has_quorum),
@@ -280,10 +275,8 @@ enum node_state node_state(struct node *node)
 	return status.state;
 }
 
-void node_propose(struct node *node, struct proposal *p)
+void node_propose(struct node *, struct proposal *)
 {
-	(void)node;
-	(void)p;
 	fail();
 }
 
@@ -336,21 +329,17 @@ void __wrap_mountpoint_unmount(const struct mountpoint *mp, bool force)
 	}
 }
 
-int __wrap_invalidate_start(struct invalidator *notify,
-			    struct fuse_session *session, struct store *store,
-			    const char *mountpoint, const struct logger *logger)
+int __wrap_invalidate_start(struct invalidator *, struct fuse_session *session,
+			    struct store *, const char *mountpoint,
+			    const struct logger *)
 {
-	(void)notify;
-	(void)store;
-	(void)logger;
 	assert_string_equal(mountpoint, current->options.mountpoint);
 	assert_ptr_equal(session, &current->session);
 	return 0;
 }
 
-void __wrap_invalidate_set_contact(struct invalidator *notify, bool has_contact)
+void __wrap_invalidate_set_contact(struct invalidator *, bool has_contact)
 {
-	(void)notify;
 	atomic_store(&current->contact, has_contact);
 }
 

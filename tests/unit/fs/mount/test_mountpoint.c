@@ -36,10 +36,8 @@ uint64_t __wrap_clock_ms(void)
 }
 
 /* Fails as it does without privileges. */
-int __wrap_umount2(const char *path, int flags)
+int __wrap_umount2(const char *, int)
 {
-	(void)path;
-	(void)flags;
 	errno = EPERM;
 	return -1;
 }

@@ -14,10 +14,8 @@ static bool paused;
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __wrap_nanosleep(const struct timespec *duration, struct timespec *left);
 
-int __wrap_nanosleep(const struct timespec *duration, struct timespec *left)
+int __wrap_nanosleep(const struct timespec *, struct timespec *)
 {
-	(void)duration;
-	(void)left;
 	paused = true;
 	return 0;
 }

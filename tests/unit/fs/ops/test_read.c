@@ -44,9 +44,8 @@ bool __wrap_node_read_barrier(struct node *node, struct read_barrier *barrier)
 }
 
 /* Reports every caller as being in the same openat(2). */
-bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out)
+bool __wrap_caller_get_syscall(pid_t, struct caller_syscall *out)
 {
-	(void)tid;
 	*out = (struct caller_syscall){.number = SYS_openat};
 	return true;
 }
@@ -365,13 +364,10 @@ TEST(changes_invalidate_the_cache, FUSE_FAKE_CACHING)
 static _Atomic unsigned stored_size;
 
 /* Replaces libfuse's function. */
-int fuse_lowlevel_notify_store(struct fuse_session *se, fuse_ino_t ino,
-			       off_t offset, struct fuse_bufvec *bufv,
-			       enum fuse_buf_copy_flags flags)
+int fuse_lowlevel_notify_store(struct fuse_session *, fuse_ino_t, off_t offset,
+			       struct fuse_bufvec *bufv,
+			       enum fuse_buf_copy_flags)
 {
-	(void)se;
-	(void)ino;
-	(void)flags;
 	atomic_store(&stored_size,
 		     (unsigned)offset + (unsigned)bufv->buf[0].size);
 	return 0;

@@ -442,43 +442,38 @@ TEST(only_a_visible_read_is_sequential)
 static sem_t unblocked;
 static sem_t timed_out;
 
-static void blocking_job(void *data, const atomic_bool *expired)
+static void blocking_job(void *data, const atomic_bool *)
 {
-	(void)expired;
 	*(int *)data = 1;
 	CHECK(sem_wait(&unblocked) == 0);
 	CHECK(sem_post(&unblocked) == 0);
 }
 
-static void quick_job(void *data, const atomic_bool *expired)
+static void quick_job(void *data, const atomic_bool *)
 {
-	(void)expired;
 	*(int *)data = 2;
 }
 
-static void expect_timeout(void *ctx, const void *data)
+static void expect_timeout(void *, const void *data)
 {
-	(void)ctx;
 	CHECK(data == NULL);
 	CHECK(sem_post(&timed_out) == 0);
 }
 
-static void progressing_job(void *data, const atomic_bool *expired)
+static void progressing_job(void *, const atomic_bool *expired)
 {
 	const struct timespec pause = {.tv_nsec = 1000000};
 
-	(void)data;
 	for (int i = 0; i < 2 * INSPECT_TIMEOUT_MS; i++) {
 		inspect_note_progress(expired);
 		(void)nanosleep(&pause, NULL);
 	}
 }
 
-static void stalling_job(void *data, const atomic_bool *expired)
+static void stalling_job(void *, const atomic_bool *expired)
 {
 	const struct timespec pause = {.tv_nsec = 1000000};
 
-	(void)data;
 	inspect_note_progress(expired);
 	while (!atomic_load(expired)) {
 		(void)nanosleep(&pause, NULL);
@@ -532,11 +527,10 @@ TEST(a_job_that_blocks_after_progress_times_out)
 
 static atomic_bool long_jobs_may_end;
 
-static void long_job(void *data, const atomic_bool *expired)
+static void long_job(void *, const atomic_bool *expired)
 {
 	const struct timespec pause = {.tv_nsec = 1000000};
 
-	(void)data;
 	while (!atomic_load(&long_jobs_may_end)) {
 		inspect_note_progress(expired);
 		(void)nanosleep(&pause, NULL);

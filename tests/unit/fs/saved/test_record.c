@@ -152,8 +152,8 @@ TEST(every_kind_is_read_as_it_was_written)
 
 TEST(another_release_may_have_more_or_fewer_fields)
 {
-	const uint8_t more[64] = {
-		64, [4] = SAVED_ALIAS, [8] = 3, [16] = 7, [24] = 8, [32] = 9};
+	const uint8_t more[64] = {64,       [4] = SAVED_ALIAS, [8] = 3,
+				  [16] = 7, [24] = 8,          [32] = 9};
 	const uint8_t fewer[32] = {32,       [4] = SAVED_COOKIE, [8] = 1,
 				   [12] = 1, [16] = 7,           [24] = 'x'};
 	struct saved record;

@@ -36,9 +36,8 @@ bool __wrap_caller_shares_mounts(pid_t tid)
 	return shares_mounts;
 }
 
-uint64_t __wrap_submounts_absent(struct submounts *submounts)
+uint64_t __wrap_submounts_absent(struct submounts *)
 {
-	(void)submounts;
 	return mounts;
 }
 

@@ -59,11 +59,8 @@ static struct backup_writer *open_writer(struct store_fixture *f)
 	return writer;
 }
 
-static int count_cb(void *ctx, const struct backup_record *record,
-		    struct err *err)
+static int count_cb(void *, const struct backup_record *record, struct err *)
 {
-	(void)ctx;
-	(void)err;
 	records[record->key[0]]++;
 	return 0;
 }

@@ -340,9 +340,8 @@ TEST(a_thread_blocks_sigabrt_unless_it_is_allowed)
 	assert_true(new_thread_blocks(SIGTERM));
 }
 
-static void *become_loop(void *arg)
+static void *become_loop(void *)
 {
-	(void)arg;
 	thread_become_loop();
 	assert_on_loop();
 	return NULL;

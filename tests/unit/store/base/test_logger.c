@@ -17,18 +17,16 @@ uint64_t __wrap_clock_ms(void)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-	(void)state;
 	file = tmpfile();
 	assert_non_null(file);
 	logger = (struct logger){.fd = fileno(file), .level = LOGGER_INFO};
 	return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-	(void)state;
 	logger_flush(&logger, true);
 	return fclose(file);
 }

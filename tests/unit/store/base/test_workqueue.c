@@ -141,18 +141,16 @@ static _Atomic unsigned long_turns;
 static _Atomic unsigned long_turns_seen;
 
 /* Lasts until the other work has run, unless that has no thread left. */
-static void take_long_turn(struct work *work)
+static void take_long_turn(struct work *)
 {
-	(void)work;
 	long_turns++;
 	while (long_turns_seen == 0 && long_turns == 1) {
 		(void)poll(NULL, 0, 1);
 	}
 }
 
-static void count_long_turns(struct work *work)
+static void count_long_turns(struct work *)
 {
-	(void)work;
 	long_turns_seen = long_turns;
 }
 

@@ -7,7 +7,6 @@
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -20,7 +19,7 @@
 #include <fuse_lowlevel.h>
 
 #define EXPORT     __attribute__((visibility("default")))
-#define REAL(name) (__extension__(__typeof__(&(name))) dlsym(RTLD_NEXT, #name))
+#define REAL(name) (__extension__(typeof(&(name))) dlsym(RTLD_NEXT, #name))
 
 static struct counts {
 	_Atomic uint64_t searches;     /* Lookups and seeks. */
@@ -28,9 +27,9 @@ static struct counts {
 	_Atomic uint64_t queue_steps;  /* The same on the work queue. */
 	_Atomic uint64_t tombstones;   /* Those that the seeks have passed. */
 	_Atomic uint64_t delay_us; /* An input: for each seek on that queue. */
-} * counts;
+} *counts;
 
-static _Thread_local bool is_worker;
+static thread_local bool is_worker;
 
 __attribute__((constructor)) static void init(void)
 {

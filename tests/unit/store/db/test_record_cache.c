@@ -33,10 +33,9 @@ static void run_hook(void (**hook)(void))
 
 /* Replace the real functions through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-__typeof__(rocksdb_write) __wrap_rocksdb_write, __real_rocksdb_write;
-__typeof__(rocksdb_get_pinned) __wrap_rocksdb_get_pinned,
-	__real_rocksdb_get_pinned;
-__typeof__(rocksdb_create_snapshot) __wrap_rocksdb_create_snapshot,
+typeof(rocksdb_write) __wrap_rocksdb_write, __real_rocksdb_write;
+typeof(rocksdb_get_pinned) __wrap_rocksdb_get_pinned, __real_rocksdb_get_pinned;
+typeof(rocksdb_create_snapshot) __wrap_rocksdb_create_snapshot,
 	__real_rocksdb_create_snapshot;
 
 void __wrap_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
@@ -72,22 +71,20 @@ const rocksdb_snapshot_t *__wrap_rocksdb_create_snapshot(rocksdb_t *db)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static int set_up(void **state)
+static int set_up(void **)
 {
 	const struct db_config config = {.dir = f.dir,
 					 .cache_bytes = CACHE_BYTES,
 					 .buffer_bytes = CACHE_BYTES,
 					 .rarely_read = '~'};
 
-	(void)state;
 	f = (struct fixture){.db = NULL};
 	tempdir_create(f.dir);
 	return db_open(&f.db, &config, NULL);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-	(void)state;
 	if (f.snapshot != NULL) {
 		db_snapshot_close(f.db, f.snapshot);
 	}

@@ -26,9 +26,8 @@ TEST(a_dump_reports_write_errors)
 static char fifo[TEMPDIR_MAX + 8];
 static volatile sig_atomic_t reader;
 
-static void open_reader(int number)
+static void open_reader(int)
 {
-	(void)number;
 	reader = open(fifo, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
 

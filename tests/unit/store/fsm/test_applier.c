@@ -57,11 +57,10 @@ static void failed(void *ctx, const struct entry *entry, int rv)
 	mutex_unlock(&w->lock);
 }
 
-static bool is_open(void *ctx, uint64_t ino)
+static bool is_open(void *ctx, uint64_t)
 {
 	struct watch *w = ctx;
 
-	(void)ino;
 	mutex_lock(&w->lock);
 	w->swept_by = pthread_self();
 	mutex_unlock(&w->lock);

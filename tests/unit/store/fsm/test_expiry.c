@@ -19,11 +19,10 @@ uint64_t __wrap_clock_ms(void)
 	return now_ms;
 }
 
-static void event_cb(void *ctx, const struct event *event)
+static void event_cb(void *, const struct event *event)
 {
 	const size_t used = strlen(deleted);
 
-	(void)ctx;
 	if (event != NULL && event->op == EVENT_DELETE && event->origin == 0) {
 		(void)snprintf(deleted + used, sizeof(deleted) - used, "%s ",
 			       event->path);

@@ -214,7 +214,7 @@ TEST(links_have_a_limit, FIXTURE)
 	enum { AT_ONCE = 1000 };
 	uint64_t ino = fixture_create(f, ROOT, "k", "v");
 	struct command *cmds = check_calloc(AT_ONCE, sizeof(cmds[0]));
-	char(*names)[16] = check_calloc(AT_ONCE, sizeof(names[0]));
+	char (*names)[16] = check_calloc(AT_ONCE, sizeof(names[0]));
 	uint32_t done = 1;
 	uint32_t n;
 	uint32_t i;

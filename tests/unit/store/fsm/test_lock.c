@@ -881,9 +881,8 @@ TEST(each_exclusive_grant_raises_the_fence, FIXTURE)
 	assert_int_equal(fence_of(f, other), 4);
 }
 
-static void count_changes_cb(void *ctx, const struct store_change *change)
+static void count_changes_cb(void *ctx, const struct store_change *)
 {
-	(void)change;
 	++*(unsigned *)ctx;
 }
 

@@ -152,11 +152,9 @@ TEST(a_snapshot_with_half_an_index_can_change_first, FIXTURE)
 	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
 }
 
-static int reject_names_cb(void *ctx, const struct backup_record *record,
-			   struct err *err)
+static int reject_names_cb(void *, const struct backup_record *record,
+			   struct err *)
 {
-	(void)ctx;
-	(void)err;
 	assert_int_not_equal(record->key[0], FAMILY_NAME);
 	return 0;
 }

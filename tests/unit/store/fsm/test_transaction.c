@@ -13,9 +13,8 @@ enum { ROOT = STORE_ROOT_INO, USER = 1000, GROUP = 100 };
 
 static uint64_t last_origin;
 
-static void event_cb(void *ctx, const struct event *event)
+static void event_cb(void *, const struct event *event)
 {
-	(void)ctx;
 	last_origin = event->origin;
 }
 
@@ -295,7 +294,7 @@ TEST(the_limit_on_ephemeral_files_counts_all_puts, FIXTURE)
 	struct transaction_step steps[BATCH];
 	char names[BATCH][16];
 
-	_Static_assert((EXPIRY_EPHEMERAL_MAX - 1) % BATCH == 0, "one is left");
+	static_assert((EXPIRY_EPHEMERAL_MAX - 1) % BATCH == 0, "one is left");
 	for (unsigned n = 0; n < EXPIRY_EPHEMERAL_MAX - 1; n += BATCH) {
 		for (unsigned i = 0; i < BATCH; i++) {
 			(void)snprintf(names[i], sizeof(names[i]), "%u", n + i);

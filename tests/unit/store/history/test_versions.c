@@ -158,28 +158,25 @@ static void repeat_holes(struct store_fixture *f, uint64_t busy, int i)
 	assert_int_equal(fixture_resize(f, busy, i % 2 == 0 ? MIB : 0), 0);
 }
 
-static void repeat_removal(struct store_fixture *f, uint64_t busy, int i)
+static void repeat_removal(struct store_fixture *f, uint64_t, int i)
 {
-	(void)busy;
 	fill(f, fixture_create(f, ROOT, "removed", ""), 3000, i);
 	(void)remove_file(f, "removed");
 }
 
-static void repeat_temporary(struct store_fixture *f, uint64_t busy, int i)
+static void repeat_temporary(struct store_fixture *f, uint64_t, int i)
 {
 	char name[16];
 
-	(void)busy;
 	(void)snprintf(name, sizeof(name), "tmp%04d", i);
 	overwrite(f, fixture_create(f, ROOT, name, ""), "t");
 	(void)remove_file(f, name);
 }
 
-static void repeat_rename(struct store_fixture *f, uint64_t busy, int i)
+static void repeat_rename(struct store_fixture *f, uint64_t, int i)
 {
 	char name[16];
 
-	(void)busy;
 	(void)snprintf(name, sizeof(name), "tmp%04d", i);
 	fill(f, fixture_create(f, ROOT, name, ""), 5000, i);
 	assert_int_equal(fixture_rename(f, ROOT, name, ROOT, "removed", 0), 0);

@@ -28,9 +28,8 @@ static uint64_t free_bytes = UINT64_MAX; /* UINT64_MAX means unknown. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __wrap_disk_free_bytes(const char *path, uint64_t *out);
 
-int __wrap_disk_free_bytes(const char *path, uint64_t *out)
+int __wrap_disk_free_bytes(const char *, uint64_t *out)
 {
-	(void)path;
 	*out = free_bytes;
 	return free_bytes == UINT64_MAX ? -EIO : 0;
 }
@@ -39,9 +38,8 @@ static int last_mode = -1; /* The last mode that was set. */
 
 void __wrap_db_set_auto_compaction(struct db *db, enum db_auto_compaction how);
 
-void __wrap_db_set_auto_compaction(struct db *db, enum db_auto_compaction how)
+void __wrap_db_set_auto_compaction(struct db *, enum db_auto_compaction how)
 {
-	(void)db;
 	last_mode = (int)how;
 }
 

@@ -123,7 +123,9 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	/* A missing directory is reported as having no inputs. */
-	(void)realpath(argv[1], directory);
+	if (realpath(argv[1], directory) == NULL) {
+		(void)snprintf(directory, sizeof(directory), "%s", argv[1]);
+	}
 	fuzz_seed_cb = try_seed;
 	fuzz_make_seeds();
 	replay(directory);

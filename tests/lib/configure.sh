@@ -11,12 +11,9 @@ top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$1
 shift
 
-# Other compilers than that of CI have other warnings, which must not stop a user.
+# A warning, such as from a newer library, must not stop a user.
 werror=false
-if [ "${STRICT_TESTS:-}" = true ] ||
-	[ "$(echo __GNUC__ | ${CC:-cc} -E -P -) $(uname -m)" = "16 x86_64" ]; then
-	werror=true
-fi
+[ "${STRICT_TESTS:-}" != true ] || werror=true
 set -- -Dwerror=$werror "$@"
 
 if [ ! -f "$build/build.ninja" ]; then

@@ -34,7 +34,7 @@ struct txn_call {
 	struct proposal proposal;
 	huffle_txn_cb cb;
 	size_t len;
-	uint8_t data[];
+	uint8_t data[] __attribute__((counted_by(len)));
 };
 
 /* Reads a step in the layout of the caller's version of the header. */

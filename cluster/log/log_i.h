@@ -32,7 +32,7 @@ struct work {
 	uint64_t index; /* A compaction discards the entries up to here. */
 	bool empties;   /* The compaction leaves the log empty. */
 	size_t n;
-	struct entry *entries[];
+	struct entry *entries[] __attribute__((counted_by(n)));
 };
 
 struct log {

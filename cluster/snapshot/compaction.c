@@ -178,11 +178,10 @@ static int reclaim_work(struct job *job)
 	return 0;
 }
 
-static void reclaim_done_cb(struct job *job, int rv) ON_LOOP
+static void reclaim_done_cb(struct job *job, int) ON_LOOP
 {
 	struct compaction *c = CONTAINER_OF(job, struct compaction, reclaim);
 
-	(void)rv;
 	if (!c->reclaim_due) {
 		c->reclaim_due = c->has_deletions && c->full;
 		c->wait_until_ms =
@@ -299,10 +298,8 @@ static int reclaim_stop_work(struct job *job)
 	return 0;
 }
 
-static void reclaim_stopped_cb(struct job *job, int rv) ON_LOOP
+static void reclaim_stopped_cb(struct job *, int) ON_LOOP
 {
-	(void)job;
-	(void)rv;
 }
 
 void compaction_installed(struct compaction *c, uint64_t index)

@@ -39,7 +39,7 @@ struct snapshot_frame {
 	enum wire_type type;
 	char name[WIRE_SNAPSHOT_NAME_MAX];
 	size_t len;
-	uint8_t bytes[];
+	uint8_t bytes[] __attribute__((counted_by(len)));
 };
 
 static struct snapshot_receiver *receiver_of(struct job *job)

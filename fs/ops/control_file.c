@@ -14,7 +14,7 @@
 /* The state of an open text file. */
 struct control_text {
 	size_t len;
-	char bytes[];
+	char bytes[] __attribute__((counted_by(len)));
 };
 
 const struct control_ops *control_ops_of(struct fs *fs, uint64_t ino)

@@ -1,4 +1,5 @@
 /* Assertion failures, and allocators that abort. Thread: any. */
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -47,7 +48,10 @@ char *check_strdup(const char *s)
 void check_grow(void **array, size_t n, size_t *size, size_t item_size)
 {
 	if (n == *size) {
+		size_t bytes;
+
 		*size = *size * 2 + 16;
-		*array = check_realloc(*array, *size * item_size);
+		CHECK(!ckd_mul(&bytes, *size, item_size));
+		*array = check_realloc(*array, bytes);
 	}
 }

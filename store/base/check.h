@@ -16,14 +16,9 @@
 
 #define UNREACHABLE(why) check_failed("unreachable: " why, __FILE__, __LINE__)
 
-/*
- * Returns the structure whose `member` is at `pointer`. Formatting is off
- * because versions of clang-format disagree about the minus.
- */
-/* clang-format off */
+/* Returns the structure whose `member` is at `pointer`. */
 #define CONTAINER_OF(pointer, type, member)                                    \
-	((type *)(void *)((char *)(pointer)-offsetof(type, member)))
-/* clang-format on */
+	((type *)(void *)((char *)(pointer) - offsetof(type, member)))
 
 #define ARRAY_SIZE(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -33,11 +28,14 @@
 /*
  * Allocators that abort on failure, after which a supervisor restarts the
  * daemon. For sizes that come from outside, use malloc() and return ENOMEM.
+ * alloc_size lets _FORTIFY_SOURCE check copies into the new memory.
  */
-void *check_malloc(size_t size) __attribute__((malloc, returns_nonnull));
+void *check_malloc(size_t size)
+	__attribute__((malloc, alloc_size(1), returns_nonnull));
 void *check_calloc(size_t n, size_t size)
-	__attribute__((malloc, returns_nonnull));
-void *check_realloc(void *old, size_t size) __attribute__((returns_nonnull));
+	__attribute__((malloc, alloc_size(1, 2), returns_nonnull));
+void *check_realloc(void *old, size_t size)
+	__attribute__((alloc_size(2), returns_nonnull));
 char *check_strdup(const char *s) __attribute__((malloc, returns_nonnull));
 
 /* Grows an array with `n` of `*size` items in use, to hold one more. */

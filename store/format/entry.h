@@ -30,7 +30,7 @@ struct entry {
 	uint64_t index;
 	uint64_t term;
 	uint32_t len; /* Bytes of data, at most ENTRY_LEN_MAX. */
-	uint8_t data[];
+	uint8_t data[] __attribute__((counted_by(len)));
 };
 
 /* Allocates an entry with one reference. The caller fills it in. */

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -57,10 +58,10 @@ static bool parse_number(const char *text, size_t len, unsigned base,
 	for (size_t i = 0; i < len; i++) {
 		unsigned digit = (unsigned)(text[i] - '0');
 
-		if (digit >= base || *out > (UINT64_MAX - digit) / base) {
+		if (digit >= base || ckd_mul(out, *out, base) ||
+		    ckd_add(out, *out, digit)) {
 			return false;
 		}
-		*out = *out * base + digit;
 	}
 	return len > 0;
 }

@@ -3,6 +3,7 @@
  * stored results, tombstones and file locks.
  */
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -301,12 +302,13 @@ static void check_results(struct fsck *f, const struct walk *r)
 	uint64_t id = bytes_get_be64(r->key.bytes + 1);
 	uint64_t part = bytes_get_be64(r->key.bytes + 9);
 	struct record_results results;
+	uint64_t first;
 
 	if (!id_list_has(&f->sessions, id)) {
 		FSCK_REPORT(f, r, "there is no such session");
-	} else if (part > UINT64_MAX / RESULTS_PER_RECORD ||
-		   record_results_decode(&results, part * RESULTS_PER_RECORD,
-					 r->value, r->len) != 0 ||
+	} else if (ckd_mul(&first, part, (uint64_t)RESULTS_PER_RECORD) ||
+		   record_results_decode(&results, first, r->value, r->len) !=
+			   0 ||
 		   results.n == 0) {
 		FSCK_REPORT(f, r, "corrupt");
 	}

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -66,12 +67,14 @@ int spool_rewind(FILE *stream, struct err *err)
 
 int spool_reserve(struct spool *spool, uint64_t len, struct spool_range *out)
 {
-	if (len > INT64_MAX - spool->len) {
+	off_t end;
+
+	if (ckd_add(&end, spool->len, len)) {
 		return -EFBIG;
 	}
 	*out = (struct spool_range){spool->len, len};
-	spool->len += len;
-	return ftruncate(spool->fd, (off_t)spool->len) == 0 ? 0 : -errno;
+	spool->len = (uint64_t)end;
+	return ftruncate(spool->fd, end) == 0 ? 0 : -errno;
 }
 
 int spool_append(struct spool *spool, const void *data, size_t len,

@@ -238,13 +238,14 @@ TEST(a_hash_table_without_memory_aborts)
 
 TEST(checked_allocators_never_return_null)
 {
-	uint8_t *p = check_calloc(0, 0);
+	void *empty = check_calloc(0, 0);
 	char *copy = check_strdup("copy");
+	uint8_t *p;
 
-	assert_non_null(p);
-	p = check_realloc(p, 0);
-	assert_non_null(p);
-	free(p);
+	assert_non_null(empty);
+	empty = check_realloc(empty, 0);
+	assert_non_null(empty);
+	free(empty);
 	p = check_calloc(3, 5);
 	for (int i = 0; i < 15; i++) {
 		assert_int_equal(p[i], 0);

@@ -92,7 +92,7 @@ meson compile -C "$build" | "$progress"
 if [ -n "$asan" ]; then
 	# Use clang, which also checks the thread annotations of
 	# store/base/thread.h.
-	CC=clang "$configure" "$asan" -Db_sanitize=address,undefined -Doptimization=1
+	CC=clang-22 "$configure" "$asan" -Db_sanitize=address,undefined -Doptimization=1
 	meson compile -C "$asan" unit-programs | "$progress"
 fi
 

@@ -66,7 +66,7 @@ fi
 [ -z "$budget" ] || seconds=$((budget * jobs / ${#targets[@]}))
 [ "$seconds" != 0 ] || [ "$runs" != -1 ] || seconds=1
 
-CC=clang "$top/tests/lib/configure.sh" "$build" -Db_sanitize=address,undefined \
+CC=clang-22 "$top/tests/lib/configure.sh" "$build" -Db_sanitize=address,undefined \
 	"-Dc_args=-fsanitize=fuzzer-no-link -fno-sanitize-recover=all" ||
 	give_up "configuring"
 meson compile -C "$build" "${targets[@]/#/fuzz_}" || give_up "building"

@@ -24,6 +24,7 @@ dpkg-query*) [ -n "$ABSENT" ] && [ "$4" != "$ABSENT" ] && echo '0.22.1-1 install
 		'The following packages will be upgraded:' '  old' 'After this operation, 1 MB'
 	;;
 'apt-cache madison'*) [ -z "$RAFT" ] || echo "libraft-dev | $RAFT-1 | mirror" ;;
+'apt-cache show'*) [ -n "$RAFT" ] && echo "Version: 4:${APT_GCC:-16}.1.0-1" ;;
 'apt-get indextargets --format'*) printf 'bookworm main %s\n' cdrom:disc mirror ;;
 'apt-get install'* | 'dnf install'*) echo "${0##*/} $*" && find "$SOURCES" -type f -exec cat {} + ;;
 'apt-get update'*)
@@ -69,6 +70,29 @@ expect 3 '^ +sudo dnf install .* raft-devel' none ID=fedora
 expect 3 '^ +sudo pacman .* raft ' none ID=manjaro ID_LIKE=arch
 expect 3 packaging/release.sh none ID=rocky 'ID_LIKE="rhel centos fedora"'
 ! grep dnf "$work/output" || fail "RHEL gets the packages of Fedora"
+
+# with_compiler GCC CLANG COMMAND...: runs it with a compiler that claims these versions.
+with_compiler() {
+	export CC="cc -U__GNUC__ -U__clang_major__ -D__GNUC__=$1 -D__clang_major__=$2"
+	shift 2
+	"$@"
+	CC=$own_cc
+}
+
+own_cc=${CC:-cc}
+export APT_GCC=15
+for release in bookworm trixie; do
+	with_compiler 15 0 expect 3 'MISSING +GCC >= 16' 0.22.1 ID=debian VERSION_CODENAME=$release
+	! grep -E 'apt-get install|Adding' "$work/output" || fail "$release is changed in vain"
+done
+with_compiler 4 21 expect 3 "apt's gcc is older" 0.22.1 ID=debian
+with_compiler 4 22 expect 0 'install .* librocksdb-dev' 0.22.1 ID=debian
+with_compiler 16 0 expect 0 'install .* librocksdb-dev' 0.22.1 ID=debian
+ABSENT=nothing with_compiler 15 0 expect 3 "apt's gcc is older" 0.22.1 ID=debian
+with_compiler 15 0 expect 1 'apt cannot fetch its package lists' '' ID=debian
+unset APT_GCC
+with_compiler 15 0 expect 0 '^apt-get install .* -qq gcc g\+\+ .* util-linux$' 0.22.1 ID=debian
+ABSENT=nothing with_compiler 15 0 expect 0 '^apt-get install .* -qq gcc$' 0.22.1 ID=debian
 
 export BITS=32
 expect 1 'needs a 64-bit system' 0.22.1 ID=raspbian ID_LIKE=debian

@@ -44,8 +44,8 @@ void handle_drain(struct huffle_node *h);
 /* Stops the watchers and closes the node, after handle_drain(). */
 void handle_stop(struct huffle_node *h);
 
-/* Cancels the pending membership changes. The caller holds h->lock. */
-void handle_cancel_changes(struct huffle_node *h);
+/* Cancels the pending membership changes. */
+void handle_cancel_changes(struct huffle_node *h) REQUIRES(h->lock);
 
 /* Stops all watchers, so that none of them uses h->node any more. */
 void handle_stop_watchers(struct huffle_node *h);

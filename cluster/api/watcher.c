@@ -80,6 +80,7 @@ static struct huffle_watcher *open_watcher(struct huffle_node *h,
 {
 	struct huffle_watcher *w = check_calloc(1, sizeof(*w));
 
+	assume_unshared();
 	w->h = h;
 	w->key = check_strdup(key);
 	mutex_init(&w->lock);
@@ -275,8 +276,9 @@ int huffle_watch_fd(struct huffle_watcher *watcher)
 
 /* ---- Stopping and closing --------------------------------------------- */
 
-/* The caller holds watchers_lock, which keeps the node open meanwhile. */
-static void stop(struct huffle_watcher *w)
+/* watchers_lock keeps the node open meanwhile. */
+static void stop(struct huffle_node *h, struct huffle_watcher *w)
+	REQUIRES(h->watchers_lock)
 {
 	struct watcher *position;
 
@@ -286,7 +288,7 @@ static void stop(struct huffle_watcher *w)
 	mutex_unlock(&w->lock);
 	if (position != NULL) {
 		watcher_close(position);
-		DL_DELETE(w->h->watchers, w);
+		DL_DELETE(h->watchers, w);
 		ready_cb(w);
 	}
 }
@@ -295,7 +297,7 @@ void handle_stop_watchers(struct huffle_node *h)
 {
 	mutex_lock(&h->watchers_lock);
 	while (h->watchers != NULL) {
-		stop(h->watchers);
+		stop(h, h->watchers);
 	}
 	mutex_unlock(&h->watchers_lock);
 }
@@ -308,7 +310,7 @@ void huffle_watch_stop(struct huffle_watcher *watcher)
 		return;
 	}
 	mutex_lock(&h->watchers_lock);
-	stop(watcher);
+	stop(h, watcher);
 	mutex_unlock(&h->watchers_lock);
 }
 
@@ -322,10 +324,10 @@ void huffle_watch_close(struct huffle_watcher *watcher)
 	while (watcher->readers > 0) {
 		cond_wait(&watcher->cond, &watcher->lock);
 	}
-	mutex_unlock(&watcher->lock);
 	if (watcher->fd >= 0) {
 		(void)close(watcher->fd);
 	}
+	mutex_unlock(&watcher->lock);
 	cond_fini(&watcher->cond);
 	mutex_fini(&watcher->lock);
 	handle_release(watcher->h);

@@ -92,11 +92,12 @@ static void wake_cb(struct loop_task *task)
 }
 
 /*
- * Records a successful command; the lock must be held. Returns true if the
- * session has just received its first inode numbers.
+ * Records a successful command. Returns true if the session has just received
+ * its first inode numbers.
  */
 static bool record_success(struct session *session,
 			   const struct command_result *result)
+	REQUIRES(session->lock)
 {
 	const struct command *command = &session->proposal.command;
 	bool first;

@@ -6,6 +6,7 @@
 
 static void log_leader(struct node *node, const struct consensus_view *view)
 {
+	assume_sole_writer();
 	struct events *logged = &node->events;
 
 	if (view->role == CONSENSUS_CANDIDATE && !logged->election) {
@@ -40,6 +41,7 @@ static void log_leader(struct node *node, const struct consensus_view *view)
  */
 static void log_quorum(struct node *node)
 {
+	assume_sole_writer();
 	const struct node_status *s = &node->status.published;
 	struct events *logged = &node->events;
 	const bool is_minority = s->voters_reachable <= s->voters / 2;
@@ -70,6 +72,7 @@ static void log_quorum(struct node *node)
 
 static void log_members(struct node *node, const struct consensus_view *view)
 {
+	assume_sole_writer();
 	struct events *logged = &node->events;
 	unsigned voters = node->status.published.voters;
 	unsigned learners = 0;
@@ -89,6 +92,7 @@ static void log_members(struct node *node, const struct consensus_view *view)
 
 static void log_stall(struct node *node, const struct consensus_view *view)
 {
+	assume_sole_writer();
 	bool stalled = node->status.delayed_since.write_ms != 0;
 
 	if (stalled != node->events.stalled &&
@@ -139,6 +143,7 @@ static void log_other_cluster(struct node *node)
 
 void events_log(struct node *node, const struct consensus_view *view)
 {
+	assume_sole_writer();
 	enum node_state state = node->status.published.state;
 
 	if (state != NODE_FOLLOWER && state != NODE_CANDIDATE &&

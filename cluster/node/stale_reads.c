@@ -81,6 +81,7 @@ static ON_LOOP uint64_t due_ms_of(const struct node *node, uint64_t lost_ms)
 
 void stale_reads_update(struct node *node)
 {
+	assume_sole_writer();
 	struct stale_reads *s = &node->stale_reads;
 	const uint64_t now_ms = uv_now(&node->loop.uv);
 	/* events.quorum_lost_ms may be earlier: it survives a reload. */

@@ -108,8 +108,7 @@ static void *run_callbacks(void *arg)
 }
 
 /* Unlocks first, so that the thread does not wake up to a held lock. */
-static void unlock_and_wake(struct watch *watch)
-	THREAD_ATTRIBUTE(release_capability(watch->lock))
+static void unlock_and_wake(struct watch *watch) RELEASES(watch->lock)
 {
 	const bool has_waiting = watch->waiting != NULL;
 

@@ -46,6 +46,7 @@ void cleanups_fini(struct cleanups *cleanups)
 {
 	struct cleanup *cleanup;
 
+	assume_unshared();
 	while ((cleanup = cleanups->retries) != NULL) {
 		cleanups->retries = cleanup->next;
 		free(cleanup);

@@ -32,6 +32,7 @@ struct last_barrier {
 
 void barrier_reuse_init(struct barrier_reuse *reuse)
 {
+	assume_unshared();
 	submounts_init(&reuse->submounts);
 	mutex_init(&reuse->lock);
 	reuse->table = check_calloc(BARRIER_REUSE_THREADS_MAX,
@@ -40,6 +41,7 @@ void barrier_reuse_init(struct barrier_reuse *reuse)
 
 void barrier_reuse_fini(struct barrier_reuse *reuse)
 {
+	assume_unshared();
 	free(reuse->table);
 	mutex_fini(&reuse->lock);
 	submounts_fini(&reuse->submounts);

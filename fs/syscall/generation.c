@@ -30,6 +30,7 @@ struct bumped_inode {
 
 void generation_init(struct generations *generations)
 {
+	assume_unshared();
 	mutex_init(&generations->lock);
 	generations->lookups = check_calloc(GENERATION_THREADS_MAX,
 					    sizeof(generations->lookups[0]));

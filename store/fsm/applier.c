@@ -247,6 +247,7 @@ int applier_open(struct applier **out, const struct applier_config *config)
 	struct applier *applier = check_calloc(1, sizeof(*applier));
 	int rv;
 
+	assume_unshared();
 	applier->config = *config;
 	applier->results =
 		check_calloc(COMMAND_BATCH_MAX, sizeof(applier->results[0]));

@@ -124,6 +124,7 @@ static void sent(uint64_t id, const struct wire_message *message,
 /* Compares the state after a job of a snapshot, flush or install. */
 static void worked(struct sim_host *host)
 {
+	assume_unshared();
 	const struct machine *m = &machines[host->number];
 
 	if (machine_is_up(m) &&

@@ -188,6 +188,7 @@ static void ask(struct verdict *v)
 }
 
 static void edit_status(struct status *status, enum problem_kind kind)
+	REQUIRES(status->lock)
 {
 	struct node_status *s = &status->published;
 

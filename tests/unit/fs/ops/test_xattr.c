@@ -99,6 +99,7 @@ TEST(unsupported_namespaces_fail_at_once, FUSE_FAKE)
 					    "security.selinux",
 					    "system.posix_acl_access"};
 
+	assume_sole_writer();
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 		fs_op_getxattr(fuse_fake_request(f), ROOT, names[i], 100);
 		assert_true(f->req.answered);

@@ -11,7 +11,7 @@ trap 'rm -rf "$work"' EXIT
 # Select the lints that read the sources. The others take programs as arguments
 # or test scripts, as this one does.
 checks=$(grep -l '^\. .*/lib\.sh"$' tests/lint/*.sh | xargs -n 1 basename |
-	grep -vxE 'counts\.sh|empty\.sh|install\.sh|mirrors\.sh|runs\.sh|toolchains\.sh' |
+	grep -vxE 'compilers\.sh|counts\.sh|empty\.sh|install\.sh|mirrors\.sh|runs\.sh|toolchains\.sh' |
 	need_some "checks")
 
 # must_fail TEXT COMMAND...: records a failure if the command succeeds.
@@ -54,15 +54,15 @@ echo "$work/empty/config" >"$work/empty/docs/a.md"
 printf '/%s/me/config\n' home >"$work/empty/docs/a.md"
 must_fail "with a home directory" "$work/empty/tests/lint/words.sh"
 
-# format_ends_with STATUS VERSION: runs a lint whose linter has a finding.
-format_ends_with() {
-	printf '#!/bin/sh\necho "clang-format version %s"\nexit 1\n' "$2" \
-		>"$work/bin/clang-format"
-	chmod +x "$work/bin/clang-format"
+# ends_with STATUS LINT LINTER VERSION: runs a lint whose linter has a finding.
+ends_with() {
+	printf '#!/bin/sh\necho "version: %s"\nexit 1\n' "$4" >"$work/bin/$3"
+	chmod +x "$work/bin/$3"
 	status=0
-	PATH=$work/bin:$PATH tests/lint/format.sh >"$work/output" || status=$?
-	[ "$status" = "$1" ] || fail "version $2: status $status, not $1"
+	PATH=$work/bin:$PATH "tests/lint/$2" >"$work/output" || status=$?
+	[ "$status" = "$1" ] || fail "$3 $4: status $status, not $1"
 }
-format_ends_with 1 14.0.6
-format_ends_with 77 21.14.0
+ends_with 1 format.sh clang-format-22 22.1.0
+ends_with 1 shell.sh shellcheck 0.9.0
+ends_with 77 shell.sh shellcheck 0.10.9
 exit "$failed"

@@ -8,6 +8,6 @@
 . "$(dirname "$0")/lib.sh"
 
 files=$(c_files)
-need_linter clang-format 14
+need_linter clang-format-22
 [ "${1:-}" != new ] || files=$(new_files '*.c' '*.h')
-echo "$files" | xargs -r clang-format --dry-run --Werror || exit 1
+echo "$files" | xargs -r clang-format-22 --dry-run --Werror || exit 1

@@ -1,5 +1,6 @@
 # Static checks of the sources, and tests of the test scripts.
 foreach name : [
+  'compilers',
   'counts',
   'empty',
   'includes',
@@ -23,6 +24,10 @@ test(
   suite: 'lint',
   timeout: 900,
 )
+
+if get_option('optimization') != '0' and sanitizer == 'none'
+  test('hardening', files('hardening.sh'), args: [huffctl, huffleraft, huffleraft_shared], suite: 'lint')
+endif
 
 test(
   'runs',

@@ -4,8 +4,8 @@
 
 . "$(dirname "$0")/lib.sh"
 
-need_linter clang
-need_linter ld.lld
+need_linter clang-22
+need_linter ld.lld-22
 hide=$PWD/cluster/hide_symbols.sh
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -29,8 +29,8 @@ expect() {
 }
 
 expect exported objcopy -flto gcc -flinker-output=nolto-rel
-expect exported objcopy -flto clang
+expect exported objcopy -flto clang-22
 expect exported objcopy -O2 gcc -fuse-ld=gold
-expect exported objcopy -flto clang -fuse-ld=lld
+expect exported objcopy -flto clang-22 -fuse-ld=lld
 expect 'internal exported' false -O2 gcc
 exit "$failed"

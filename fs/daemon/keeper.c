@@ -197,7 +197,8 @@ static void listen_for_clients(struct keeper *k)
 
 	k->listen_fd = socket(AF_UNIX,
 			      SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (bind(k->listen_fd, (struct sockaddr *)&address, len) != 0 ||
+	if (k->listen_fd < 0 ||
+	    bind(k->listen_fd, (struct sockaddr *)&address, len) != 0 ||
 	    listen(k->listen_fd, SOMAXCONN) != 0) {
 		logger_event(&k->sink.logger, LOGGER_WARNING,
 			     "reload-unavailable", "reason=\"%s\"",

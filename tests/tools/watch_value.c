@@ -221,7 +221,7 @@ int main(int argc, char **argv)
 	bool enough = false;
 	uint64_t end_ns;
 
-	watch.buf = malloc(VALUE_MAX);
+	watch = (struct watch){.buf = malloc(VALUE_MAX)};
 	if (watch.buf == NULL) {
 		tool_die(ENOMEM, "watch");
 	}

@@ -290,9 +290,10 @@ static int attempt(struct walk *w, int dir, const char *path)
 	if (dir < 0) {
 		return dir;
 	}
-	rewind(w->entries);
+	clearerr(w->entries);
 	w->entries_len = 0;
-	rv = add_directory(w, dir);
+	rv = fseek(w->entries, 0, SEEK_SET) == 0 ? add_directory(w, dir)
+						 : -errno;
 	(void)close(dir);
 	if (rv == 0 &&
 	    (fflush(w->entries) != 0 ||

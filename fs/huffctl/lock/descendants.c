@@ -26,7 +26,7 @@ static void add_listed(struct pids *list, const char *path)
 	if (file == NULL) {
 		return; /* The thread has ended. */
 	}
-	/* NOLINTNEXTLINE(cert-err34-c): the kernel writes the numbers. */
+	/* NOLINTNEXTLINE(cert-err34-c,*-conversion): the kernel wrote it. */
 	while (fscanf(file, "%d", &pid) == 1) {
 		/*
 		 * Skip a reaped child, which shows as 0. To kill(), that would

@@ -186,8 +186,9 @@ static void open_full_listener(const struct connection_fixture *f, int fds[4])
 				   sizeof(address)) == 0);
 			CHECK(listen(fds[i], 0) == 0);
 		} else {
-			(void)connect(fds[i], (struct sockaddr *)&address,
-				      sizeof(address));
+			CHECK(connect(fds[i], (struct sockaddr *)&address,
+				      sizeof(address)) == 0 ||
+			      errno == EINPROGRESS);
 		}
 	}
 }

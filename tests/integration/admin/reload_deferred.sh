@@ -14,7 +14,6 @@ need_fuse
 is_inspectable || skip_all "$NOT_INSPECTABLE"
 if [ $# = 1 ]; then
 	select_release "$1"
-	export RELEASE
 	must "the release is built" build_release
 	install_program "$OLD"
 fi

@@ -6,8 +6,8 @@
 #
 # Usage: raise_cluster.sh RELEASE
 #
-# The cluster grows from the data of RELEASE. It runs the last release, which still
-# serves at that version, and is built below $RELEASES.
+# The cluster grows from the data of RELEASE. It runs the last release, which must
+# still serve at that version, and is built below $RELEASES.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"

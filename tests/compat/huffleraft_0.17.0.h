@@ -51,9 +51,6 @@
  *   -EIO        This node's copy of the data is corrupt or unreadable. Close
  *               the node, and use another.
  *
- * Revisions, watchers, transactions and TTLs need cluster version 4. Below it,
- * their calls fail with -EOPNOTSUPP; see huffle_finish_upgrade().
- *
  * Each read or write ends within about request_timeout_ms. If a write has to
  * look its key up, that limit applies to each step: the lookup, creating a
  * missing directory, and the write itself. The time also runs while a call is
@@ -132,7 +129,7 @@ enum huffle_read_mode {
 	 * It reads locally while it holds a lease from the leader. Writes on
 	 * all nodes wait for it, up to 0.4 s if it dies. A machine that is
 	 * frozen together with its clock can return old data for 250 ms after
-	 * it resumes. Works like HUFFLE_READ_QUORUM below cluster version 3.
+	 * it resumes.
 	 */
 	HUFFLE_READ_LEASE = 1,
 };
@@ -174,8 +171,10 @@ struct huffle_config {
 	const char *advertise;
 	/*
 	 * If nonzero, creates a new one-node cluster, unless data_dir already
-	 * belongs to a cluster. Set it on the first node only, and only for its
-	 * first run: if data_dir is lost later, it creates a second cluster.
+	 * belongs to a cluster. huffle_open() first waits 2 s, and creates none
+	 * if a cluster calls this node as a member. Set it on the first node
+	 * only, and only for its first run: if data_dir is lost later while the
+	 * other members are down, it creates a second cluster.
 	 */
 	int bootstrap;
 	/*
@@ -186,14 +185,14 @@ struct huffle_config {
 	/*
 	 * The secret that all members share. It authenticates and encrypts
 	 * their connections. Default: none. Without a token or a certificate,
-	 * every account of the machine can read and change all keys.
+	 * only nodes of the same user on this machine can connect.
 	 */
 	const void *token;
 	size_t token_len; /* 16 to 4096 bytes. */
 	/*
-	 * If nonzero, allows a non-loopback `listen` address without a token or
-	 * a certificate. Any host that reaches the port can then read and
-	 * change all data.
+	 * If nonzero, admits other users and allows a non-loopback `listen`
+	 * address without a token or a certificate. Anyone who reaches the port
+	 * can then read and change all data.
 	 */
 	int insecure;
 	/*
@@ -532,7 +531,7 @@ enum huffle_type {
 /* An entry of a directory. Follow `next`: the struct's size may grow. */
 struct huffle_entry {
 	struct huffle_entry *next; /* NULL for the last one. */
-	uint64_t revision;         /* 0 below cluster version 4. */
+	uint64_t revision;
 	enum huffle_type type;
 	char name[256]; /* One component of a key. */
 };
@@ -881,9 +880,6 @@ HUFFLE_EXPORT int huffle_join_async(struct huffle_node *node,
  *
  * A learner holds all data and accepts all calls, but does not vote. Otherwise
  * this is like huffle_join().
- *
- * Errors, in addition to those of huffle_join():
- *   -EOPNOTSUPP  The cluster version is too low; see huffle_finish_upgrade().
  *
  * Thread: any; only the _async form from a callback.
  */

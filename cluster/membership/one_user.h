@@ -3,10 +3,10 @@
  * because it connects only to its own user's nodes (handshake.c). A reload is
  * then refused, and the running daemon serves on.
  *
- * The running daemon may be of any release, so the members come from its files:
- * from the newest CHANGE in the Raft log, or else from repair_hints.h, which is
- * written only after a change. The owner of a member's listening socket is its
- * user. A member that is down on this machine is not judged.
+ * The check runs beside the daemon, so the members come from the daemon's
+ * files: from the newest CHANGE in the Raft log, or else from repair_hints.h,
+ * which is written only after a change. The owner of a member's listening
+ * socket is its user. A member that is down on this machine is not judged.
  */
 #pragma once
 

@@ -24,9 +24,6 @@ struct node;
 struct node_member;
 struct node_status;
 
-/* Ends the reason for a call that needs a newer cluster version. */
-#define UPGRADE_ADVICE "upgrade all members and run huffctl upgrade finish"
-
 enum {
 	LAST_ERROR_USERS_MAX = 64, /* Beyond this, the oldest is evicted. */
 	LAST_ERROR_NAMES = 256,

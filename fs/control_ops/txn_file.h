@@ -19,8 +19,7 @@
 
 /*
  * Errors of WRITE: those of txn_document_encode(), of fs/ops/write.c and of the
- * transaction; -EOPNOTSUPP the cluster version is too low; -ENOBUFS too many
- * documents are incomplete.
+ * transaction; -ENOBUFS too many documents are incomplete.
  * Errors of READ: -EACCES no document has been applied.
  * Errors of FLUSH and FSYNC: -EINVAL the document is incomplete.
  */

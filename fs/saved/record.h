@@ -68,7 +68,6 @@ struct saved_ref {
 	uint64_t is_watched, listings;
 };
 
-/* Versions that do not track watches omit `tracks_watches`. */
 struct saved_inotify {
 	uint64_t replayed, tracks_watches;
 };

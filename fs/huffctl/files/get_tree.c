@@ -311,7 +311,7 @@ static int attempt_frozen(struct walk *w, const struct mount_call *call)
 	int dir;
 	int rv;
 
-	if (root < 0) { /* The history is off, or the daemon is older. */
+	if (root < 0) { /* The history is off. */
 		return -ESTALE;
 	}
 	dir = path_open_below(root, call->file, O_RDONLY | O_DIRECTORY);

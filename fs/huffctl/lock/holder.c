@@ -82,9 +82,6 @@ static void require(const struct holder *h, int rv)
 	case EOPNOTSUPP:
 		give_up(h, ERR_EXIT_USAGE,
 			"not a regular file of the cluster, or its path has a symbolic link");
-	case ENODATA:
-		give_up(h, ERR_EXIT_MISMATCH,
-			"this cluster version has no fencing numbers; see huffctl help upgrade");
 	default:
 		give_up(h, ERR_EXIT_FAILURE, strerror(-rv));
 	}

@@ -44,8 +44,7 @@
   changed_when: huffleraft_deployed.stdout != huffleraft_entry.state
   check_mode: false
 
-# The module command would expand the variables in a check. The archive may be
-# that of 0.8.0, which knows no --service.
+# The module command would expand the variables in a check.
 - name: Add, change or remove deployments  # noqa: command-instead-of-shell
   ansible.builtin.shell: >-
     {{ huffleraft_ctl }} deploy

@@ -6,8 +6,10 @@
 #
 #   0.1.0_attribute  own/key has user.huffleraft.if_rev.0 as plain data
 #   0.1.0_tables     the tables have the default format of RocksDB 9.10; `listing` shows tree/
+#   0.17.0_twins     pairs of files have one revision, at cluster version 7; see swap.py
 #
-# The second needs Debian 13's libraries in $TRIXIE_ROOT; see unpack_trixie.sh.
+# The second needs Debian 13's libraries in $TRIXIE_ROOT; see unpack_trixie.sh. The third
+# needs the release's $HUFFCTL.
 #
 # Usage: HUFFLERAFT=DAEMON TOOLS=- tests/integration/lib/isolated.sh \
 #            tests/compat/make_special_fixture.sh NAME
@@ -39,6 +41,13 @@ write_tables() {
 	start_cluster 1 && "$COMPAT/tree.py" create "$MNT/tree" &&
 		"$COMPAT/tree.py" list "$MNT/tree" >"$WORK/listing" &&
 		stop_cluster && start_cluster 1
+}
+
+write_twins() {
+	tar -xf "$COMPAT/0.16.0.tar.xz" -C "$WORK" backup &&
+		ctl snapshot restore "$WORK/backup" --data-dir "$WORK/d1" && start_cluster 1 &&
+		ctl_on 1 config set read-mode quorum && rm -r "${MNT:?}"/* &&
+		"$COMPAT/../integration/lib/swap.py" twins 30 "$MNT"
 }
 
 must "the data is written" "write_${NAME#*_}"

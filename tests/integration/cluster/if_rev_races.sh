@@ -2,7 +2,7 @@
 #
 # Checks that a user's compare-and-swap or conditional delete never reaches another
 # file that has the same revision and takes over the path. Only a cluster below version 8
-# gives two files one revision, so this one grows from the data of a release.
+# gives two files one revision, but they keep it, so this one grows from such data.
 #
 # Usage: if_rev_races.sh [OPTION...]     for the node that the user calls
 
@@ -15,12 +15,11 @@ need_fuse
 SWAP=$(dirname "$0")/../lib/swap.py
 M1=$WORK/m1 M2=$WORK/m2
 chmod 755 "$WORK"
-select_release 0.16.0
 
-must "released data opens" start_released_node
-must "reads use no leases" limit "$HUFFCTL" config set read-mode quorum --mount "$M1"
+must "the fixture is unpacked" tar -xf "$COMPAT/0.17.0_twins.tar.xz" -C "$WORK"
+launch_node 1
+must "the node serves at its new address" poll test -d "$M1/.join/$(address_of 1)"
 must "a second node joins" join_node 2 "$@"
-must "directories for the races exist" limit mkdir "$M1/renames" "$M1/moves"
 check "a swap never reaches a file that is renamed into its path" \
 	limit "$SWAP" renames 30 "$M1/renames" "$M2/renames"
 check "a removal never reaches a file whose directory takes over the path" \

@@ -1,6 +1,6 @@
 /*
  * Opens the data directory of a one-node cluster with the library, finishes its
- * upgrade, and prints the cluster version before and after.
+ * upgrade, and waits for the newest cluster version.
  *
  * Usage: finish_upgrade DATA_DIR HOST:PORT
  */
@@ -15,8 +15,7 @@ int main(int argc, char **argv)
 {
 	struct huffle_config config = {.request_timeout_ms = READY_MS};
 	char error[HUFFLE_ERROR_MAX];
-	struct huffle_status before;
-	struct huffle_status after;
+	struct huffle_status status;
 	struct huffle_node *node;
 	int rv;
 
@@ -30,17 +29,14 @@ int main(int argc, char **argv)
 		return 1;
 	}
 	rv = huffle_wait(node, READY_MS);
-	huffle_status(node, &before);
 	if (rv == 0) {
 		rv = huffle_finish_upgrade(node);
 	}
 	do { /* The status follows within a second. */
 		(void)poll(NULL, 0, 1);
-		huffle_status(node, &after);
-	} while (rv == 0 && after.cluster_version == before.cluster_version);
+		huffle_status(node, &status);
+	} while (rv == 0 && status.cluster_version != status.newest_version);
 	huffle_close(node);
-	printf("result %d, from %u to %s\n", rv, before.cluster_version,
-	       after.cluster_version == after.newest_version ? "the newest"
-							     : "an older one");
+	printf("result %d, at version %u\n", rv, status.cluster_version);
 	return 0;
 }

@@ -38,14 +38,6 @@ bench_scale = executable(
   dependencies: [threads_dep, huffleraft_dep],
 )
 
-bench_watch = executable(
-  'bench_watch',
-  'bench_watch.c',
-  include_directories: root,
-  link_with: [bench_lib, tool_lib],
-  dependencies: threads_dep,
-)
-
 slow_disk = executable(
   'slow_disk',
   'slow_disk.c',
@@ -66,7 +58,6 @@ test(
     bench_library,
     bench_mount,
     bench_scale,
-    bench_watch,
     huffctl,
     huffleraft,
     slow_disk,

@@ -82,17 +82,11 @@ check "run_encryption.sh" prints '^follower +16 +[1-9]' run_encryption.sh \
 	"$BUILD" 1 1
 check "run_history.sh" prints '^the longest write while .*[0-9] ms$' run_history.sh \
 	"$BUILD" 1 100
-check "run_revert.sh" prints 'times as long$' run_revert.sh "$BUILD" 1 100
-check "run_undo.sh" prints 'times as long$' run_undo.sh "$BUILD" 1 2000
 check "run_prefix.sh" prints 'each key takes .* times as long$' run_prefix.sh "$BUILD" 1 1000
 check "run_aged.sh" prints '^\| `get -r` of the busy queue \| [0-9]' run_aged.sh "$BUILD" 1 100
-check "run_summary.sh" prints 'times as long$' run_summary.sh "$BUILD" 1 1000
 check "run_catchup.sh" prints 'MB/s$' run_catchup.sh -b "$BUILD" -m 200 -t 3
-check "run_slow_link.sh" prints '^catch-up +20 +2 ' run_slow_link.sh "$BUILD" 2
 check "run_scale.sh" prints '^2000 files found' run_scale.sh -b "$BUILD" \
 	-n 2000 -r 20
-check "run_watch.sh" prints '^inotify +follower +[0-9]' run_watch.sh -b "$BUILD" \
-	-e 10
 check "run_inotify.sh" prints ' [0-9]+ requests$' run_inotify.sh "$BUILD" 1 100
 check "run_reload.sh" prints '^leader +[0-9]' run_reload.sh -b "$BUILD" -n 1 \
 	-f 1000 -o inotify,cache=60

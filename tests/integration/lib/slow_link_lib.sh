@@ -63,14 +63,3 @@ fall_behind() {
 catch_up() {
 	launch_third && poll put 1 key after
 }
-
-# measure COMMAND...: runs it, and sets SENT_BYTES and TOOK_MS.
-measure() {
-	SENT_BYTES=$(link_bytes)
-	TOOK_MS=$(now_ms)
-	"$@"
-	measured=$?
-	SENT_BYTES=$(($(link_bytes) - SENT_BYTES))
-	TOOK_MS=$(($(now_ms) - TOOK_MS))
-	return "$measured"
-}

@@ -2,6 +2,7 @@
 #
 # Unpacks the arm64 packages of this machine's Debian release into DIR/root, and
 # cross-builds everything against them in DIR/build. No package's scripts run.
+# The compiler is Clang 22, because Debian 12 and 13 have no GCC 16 for arm64.
 #
 # Usage: prepare.sh DIR
 
@@ -17,6 +18,7 @@ APT_ARCH=arm64
 PACKAGES=(
 	libarchive-dev libcmocka-dev libfuse3-dev libjansson-dev libmicrohttpd-dev
 	librocksdb-dev libssl-dev libuv1-dev libxxhash-dev uthash-dev
+	gcc libc6-dev # For the start files and libgcc.
 	'?essential' attr busybox-static fuse3 iproute2 mawk mount procps python3
 )
 
@@ -54,7 +56,7 @@ make_root() {
 	/usr/bin/python3 -m compileall -qq root/usr/lib/python3.* || true
 	cat >cross.ini <<-END
 		[binaries]
-		c = ['aarch64-linux-gnu-gcc', '--sysroot=$PWD/root']
+		c = ['clang-22', '--target=aarch64-linux-gnu', '--sysroot=$PWD/root']
 		ar = 'aarch64-linux-gnu-ar'
 		objcopy = 'aarch64-linux-gnu-objcopy'
 		strip = 'aarch64-linux-gnu-strip'

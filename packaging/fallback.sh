@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 #
-# Builds and tests in a Debian 13, for a machine that lacks the libraries.
+# Builds and tests in a Debian 14, for a machine that lacks GCC 16 or the libraries.
 # examples/quickstart.sh and tests/run.sh call it when .ci/install exits with 3. It
 # shares build/release, or $BUILD/release, with release.sh. Needs root or sudo.
 #
@@ -19,17 +19,17 @@ set -euo pipefail
 umask 022
 
 top=$(cd "$(dirname "$0")/.." && pwd)
-release=trixie
+release=forky
 . "$top/packaging/root_lib.sh"
 BUILD=$(realpath -m "${BUILD:-$top/build}")
 
 case ${1:-} in
 explain)
 	cat <<-END
-		This system lacks some libraries, so the work is done as root in a private Debian 13.
+		This system lacks GCC 16 or a library, so the work is done as root in a private Debian 14.
 		That installs debootstrap and fuse3 here, downloads about 400 MB and takes 4 GB.
 		To build natively instead, press Ctrl-C, and run .ci/install to see what is missing.
-		For a container, the image debian:13 is quicker, because it has the libraries.
+		For a container, the image debian:forky is quicker, because it has all that is needed.
 		To delete the Debian later, run: sudo rm -rf $(printf %q "$BUILD/release")
 	END
 	exit

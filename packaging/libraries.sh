@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Installs the compiler and the static libraries for ARCH. release.sh runs this in
-# a fresh Debian 13 that has the sources in /source.
+# a fresh Debian 14 that has the sources in /source.
 #
 # Usage: libraries.sh ARCH
 
@@ -15,10 +15,12 @@ configure() {
 	cd /usr/src
 	apt-get -qq source "$1=$(dpkg-query --show -f '${source:Version}' "$1-dev:$arch")"
 	cd "$1"-*/
+	# Debian patches some Makefile.am, which must not start automake.
+	find . -name Makefile.in -exec touch {} +
 	shift
 	./configure --quiet --prefix=/opt/static --disable-shared \
 		--host="$(dpkg-architecture -a "$arch" -q DEB_HOST_GNU_TYPE)" \
-		CFLAGS='-O2 -D_FORTIFY_SOURCE=2 -fstack-protector-strong' "$@"
+		CFLAGS='-O2 -fhardened' "$@"
 }
 
 dpkg --add-architecture "$arch"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 #
-# Builds the archives with the static programs, in clean systems of Debian 13.
+# Builds the archives with the static programs, in clean systems of Debian 14.
 # Only the steps whose input has changed are repeated; delete work/ to get the
 # newest libraries. Runs on any distribution, and needs root and debootstrap.
 #
-# On Debian it downloads from the machine's own mirrors, if one of them has Debian 13,
+# On Debian it downloads from the machine's own mirrors, if one of them has Debian 14,
 # and otherwise from debootstrap's default mirror. Signatures are checked with Debian's
-# release key in trixie.key, so the machine needs no keyring of Debian.
+# archive key in trixie.key, so the machine needs no keyring of Debian.
 #
 # Usage: release.sh [--no-sources] [ARCH...]      ARCH: amd64 or arm64 (default: both)
 # Result, in build/release or $BUILD/release:
@@ -19,7 +19,7 @@ set -euo pipefail
 umask 022
 
 top=$(cd "$(dirname "$0")/.." && pwd)
-release=trixie
+release=forky
 . "$top/packaging/root_lib.sh"
 
 with_sources=true

@@ -75,7 +75,7 @@ make_base() {
 		mirror=$(own_mirror "${release:?}") ||
 			echo "$0: using debootstrap's default mirror" >&2
 	fi
-	if [ "$release" = trixie ]; then
+	if [[ $release = trixie || $release = forky ]]; then
 		# Other distributions have an old keyring of Debian, or none. Their
 		# debootstrap may create links such as /bin, and then fail to unpack
 		# the same links from base-files.
@@ -90,16 +90,13 @@ make_base() {
 	rm -f base/var/cache/apt/archives/*.deb base/etc/unsupported-skip-usrmerge-conversion
 	echo force-unsafe-io >base/etc/dpkg/dpkg.cfg.d/unsafe-io
 	echo 'APT::Install-Recommends "false";' >base/etc/apt/apt.conf.d/minimal
-	# Debian 12 has the required libraft in its backports only.
-	[ "$release" = bookworm ] || return 0
-	echo "deb $(base_mirror) bookworm-backports main" >>base/etc/apt/sources.list
-	printf '%s\n' 'Package: libraft*:any' 'Pin: release n=bookworm-backports' \
-		'Pin-Priority: 500' >base/etc/apt/preferences.d/libraft
 }
 
 copy_base() {
 	rm -rf --one-file-system "$1"
 	cp -a base "$1"
+	# On Debian the mirror is this machine's, and so is the rule for how old it may be.
+	! is_debian || apt-config dump Acquire::Check-Valid-Until >"$1/etc/apt/apt.conf.d/mirror"
 }
 
 # copy_base_for_tests DIR: for tests/lib/enter.sh, with FUSE and loop devices.
@@ -107,8 +104,6 @@ copy_base_for_tests() {
 	local i
 
 	copy_base "$1"
-	# On Debian the mirror is this machine's, and so is the rule for how old it may be.
-	! is_debian || apt-config dump Acquire::Check-Valid-Until >"$1/etc/apt/apt.conf.d/mirror"
 	# A new service would listen on this machine's network.
 	printf '#!/bin/sh\nexit 101\n' >"$1/usr/sbin/policy-rc.d"
 	chmod +x "$1/usr/sbin/policy-rc.d"

@@ -16,10 +16,10 @@
 # faults), asan (the unit tests under sanitizers) or fuzz (the unit tests that replay
 # the fuzz corpus).
 #
-# Where libraries are missing, the tests run in a Debian 13: see packaging/fallback.sh.
+# Without GCC 16 or a library, the tests run in a Debian 14: see packaging/fallback.sh.
 #
 # BUILD=DIR builds in DIR instead of build/. STRICT_TESTS=true counts skipped tests
-# as failed, and makes warnings errors with any compiler. See docs/internals/testing.md.
+# as failed, and makes warnings errors. See docs/internals/testing.md.
 
 set -euo pipefail
 
@@ -74,7 +74,7 @@ fi
 "$top/.ci/install" "$group" >&3 || {
 	[ $? = 3 ] || exit
 	"$top/packaging/fallback.sh" explain >&3
-	begin "preparing Debian 13"
+	begin "preparing Debian 14"
 	status=0
 	"$top/packaging/fallback.sh" test "$@" 3>&- | tee "$build/fallback.log" >&3 || status=1
 	if tail -n 1 "$build/fallback.log" | grep -q '^[0-9]* passed, '; then

@@ -143,14 +143,17 @@ n=$(echo "$parts" | wc -l)
 expect 0 '32 passed, 0 failed' nothing tests/run.sh --long
 lists seeds '20.* s'
 lists archive never
-expect 0 "$((2 * n + 4)) passed, 0 failed" nothing tests/run.sh --long --release
+expect 0 "$((2 * n + 4)) passed, 0 failed" nothing tests/run.sh --long '*'
+expect 0 "$((2 * (n - 6) + 4)) passed, 0 failed" nothing tests/run.sh --long --release
+lists archive '20.* s'
+lists newest never
 expect_next 0 'No part is unfinished.' nothing tests/run.sh --long --resume
 echo '1 abc 7' >"$work/tree/build/long/chaos.passed"
 lists chaos '19.* at abc in 7 s'
 expect_next 0 '2 passed, 0 failed' nothing tests/run.sh --long --oldest
 lists chaos '20.* s'
-expect 1 "0 passed, $n failed" compile tests/run.sh --long --release
-expect 0 '8 passed, 0 failed' nothing tests/run.sh --long 'kernel-*' kernel-trixie
+expect 1 "0 passed, $n failed" compile tests/run.sh --long '*'
+expect 0 '6 passed, 0 failed' nothing tests/run.sh --long 'kernel-*' kernel-updated
 lists chaos never
 expect 2 "There is no part 'x'; see tests/run.sh --long --list." nothing \
 	tests/run.sh --long chaos x

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 #
 # Runs a test of the Ansible role in its own namespaces. First creates the system
-# $BUILD/ansible/managed: the Debian that built the archive, with sshd, sudo, Python
-# and nginx, but without huffleraft. Run it through tests/system/archive/run.sh.
+# $BUILD/ansible/managed: a Debian 13 with sshd, sudo, Python and nginx, but without
+# huffleraft. Run it through tests/system/archive/run.sh.
 #
 # Usage: run.sh TEST [ARGUMENT...]
 
 set -euo pipefail
 
+release=trixie # The Ansible of Debian 12 does not support Debian 14's Python.
 top=$(cd "$(dirname "$0")/../../.." && pwd)
 . "$top/packaging/root_lib.sh"
 
@@ -18,8 +19,7 @@ SETUP='apt-get -qq update
 	echo "admin ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/admin'
 
 make_managed() {
-	rm -rf --one-file-system managed
-	cp -a "$BUILD/release/work/base" managed
+	copy_base managed
 	inside managed "$SETUP"
 }
 
@@ -28,6 +28,7 @@ mkdir -p "$DEBIAN"
 (
 	cd "$DEBIAN"
 	flock 9
-	step managed "$(cat "$BUILD/release/work/base.done") $SETUP"
+	step base "$release"
+	step managed "$release $SETUP"
 ) 9>"$DEBIAN.lock" >&2
 exec "$top/tests/integration/lib/isolated.sh" "$@"

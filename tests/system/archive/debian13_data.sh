@@ -3,12 +3,18 @@
 # Opens data directories that releases wrote on Debian 13 with the archive. The last
 # release runs with the loader and the libraries of Debian 13, as in mixed_rocksdb.sh.
 
+COMPAT=$(dirname "$0")/../../compat
+
+# The download needs the network, which the test itself does not have.
+if [ "${1:-}" != isolated ]; then
+	[ -d "${TRIXIE_ROOT:?}" ] || "$COMPAT/unpack_trixie.sh" "$TRIXIE_ROOT" >&2 || exit
+	exec "$(dirname "$0")/../../integration/lib/isolated.sh" "$0" isolated
+fi
+
 . "$(dirname "$0")/../../integration/lib/lib.sh"
 . "$(dirname "$0")/archive_lib.sh"
 
-COMPAT=$(dirname "$0")/../../compat
-SYSTEM=${DEBIAN:?run this test with tests/system/package/run.sh}/installed
-LIBS=$SYSTEM/usr/lib/x86_64-linux-gnu
+LIBS=$TRIXIE_ROOT/usr/lib/x86_64-linux-gnu
 DEBIAN_13="$LIBS/ld-linux-x86-64.so.2 --library-path $WORK/lib:$LIBS"
 
 mkdir "$WORK/lib"

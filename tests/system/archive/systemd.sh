@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Tests install.sh on machines that run systemd: a cluster with a node from
-# Debian 13's package, failures that systemd must see, an upgrade, and the removal.
+# Debian 14's package, failures that systemd must see, an upgrade, and the removal.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"
 . "$(dirname "$0")/../package/machine_lib.sh"
@@ -58,7 +58,7 @@ for i in 1 2; do
 	must "machine $i boots" set_up "$i" base
 	check "the archive is installed" on "$i" /archive/install.sh
 done
-must "machine 3 boots with the package" set_up 3 ../trixie/installed
+must "machine 3 boots with the package" set_up 3 ../forky/installed
 check "install.sh leaves it alone" \
 	exits_with 1 "Debian package is installed" on 3 /archive/install.sh
 check "it needs root" exits_with 1 "as root" \

@@ -18,8 +18,6 @@ cd "$1/$release"
 step base "$release"
 copy_base_for_tests system
 rm system/dev/fuse system/dev/loop*
-sed -i /backports/d system/etc/apt/sources.list
-rm -f system/etc/apt/preferences.d/libraft
 mkdir system/ccache
 touch system/.dockerenv
 inside system 'apt-get -qq update

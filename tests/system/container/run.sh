@@ -5,11 +5,11 @@
 #
 # Usage: run.sh DIR [SCENARIO...]
 #
-#   bookworm-root, trixie-root  in a new Debian 12 or 13, with one bad apt source
-#   bookworm-user, trixie-user  without sudo or strace, in the system that root has left
-#   bullseye-libraries          as root in Debian 11, which lacks the libraries
-#   trixie-meson                the README's packages and plain Meson instead, as root and
-#                               with a /dev/fuse that is of no use; also bookworm-meson
+#   forky-root       in a new Debian 14, with one bad apt source
+#   forky-user       without sudo or strace, in the system that root has left
+#   forky-meson      the README's packages and plain Meson instead, as root and with a
+#                    /dev/fuse that is of no use
+#   trixie-fallback  as root in Debian 13, which lacks the compiler
 
 # shellcheck disable=SC2016 # The inner shells expand their scripts.
 . "$(dirname "$0")/../../integration/lib/lib.sh"
@@ -19,7 +19,7 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 git -C "$HERE" rev-parse HEAD >"$OUTPUT" 2>&1 || skip_all "there is no repository to clone"
 DIR=$(realpath -m "${1:?a directory}")
 shift
-[ $# != 0 ] || set -- bookworm-root bookworm-user trixie-meson trixie-root trixie-user bullseye-libraries
+[ $# != 0 ] || set -- forky-meson forky-root forky-user trixie-fallback
 
 # as ACCOUNT SCRIPT
 as() {
@@ -62,10 +62,7 @@ by_hand() {
 
 install_by_hand() {
 	echo 'APT::Get::Assume-Yes "true";' >"$DEBIAN/system/etc/apt/apt.conf.d/yes"
-	# Only the base of Debian 12 has backports.
-	cp "$DEBIAN/base/etc/apt/sources.list" "$DEBIAN/system/etc/apt" && as root 'apt-get update' &&
-		{ [ "$release" != bookworm ] || by_hand 'apt install -t[^`]*'; } &&
-		by_hand 'apt install gcc.*'
+	as root 'apt-get update' && by_hand 'apt install gcc.*'
 }
 
 plain_meson() {
@@ -109,7 +106,7 @@ for scenario; do
 		must "an optional tool is removed" as root 'dpkg --purge strace'
 		readme_commands user
 		;;
-	*-libraries)
+	*-fallback)
 		must "$release is prepared" "$HERE/prepare.sh" "$DIR" "$release"
 		readme_commands root
 		;;

@@ -1,9 +1,9 @@
 #!/bin/sh
 #
 # Runs the README's two commands as a user with sudo, on a Debian that cannot install
-# the libraries. Each stage is first interrupted, and the next run must recover.
+# the compiler. Each stage is first interrupted, and the next run must recover.
 #
-# Usage: run.sh DIR bullseye|bookworm [SUITE...]
+# Usage: run.sh DIR bullseye|trixie [SUITE...]
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"
 
@@ -27,7 +27,7 @@ interrupt() {
 # Only the bootstrap needs this machine's keyring and debootstrap.
 bootstrap() {
 	as_user 'mkdir -p build/old && cd build/old
-		sudo top=/srv/huffleraft release=trixie \
+		sudo top=/srv/huffleraft release=forky \
 			bash -ec ". \$top/packaging/root_lib.sh; make_base; inside base \"apt-get update\""'
 }
 
@@ -35,7 +35,7 @@ bootstrap() {
 imitate_ubuntu() (
 	cd "$DEBIAN/system/usr/share" &&
 		cp keyrings/debian-archive-bullseye-stable.gpg keyrings/debian-archive-keyring.gpg &&
-		rm debootstrap/scripts/trixie &&
+		rm -f debootstrap/scripts/forky &&
 		sed -i '/^\tmerge_usr$/d; s/^\textract /\tsetup_merged_usr\n&/' \
 			debootstrap/scripts/debian-common &&
 		grep setup_merged_usr debootstrap/scripts/debian-common
@@ -74,7 +74,7 @@ check "after the printed command, the user can delete build/" \
 
 if [ "$RELEASE" = bullseye ]; then
 	must "Ubuntu 22.04 is imitated" imitate_ubuntu
-	check "an old keyring and an old debootstrap can create Debian 13" bootstrap
+	check "an old keyring and an old debootstrap can create Debian 14" bootstrap
 	base64 "$DEBIAN/system/usr/share/keyrings/debian-archive-keyring.gpg" \
 		>"$TREE/packaging/trixie.key"
 	check "a release that the included key has not signed is refused" \

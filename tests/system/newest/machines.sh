@@ -10,7 +10,6 @@
 . "$(dirname "$0")/../package/machine_lib.sh"
 
 PROGRAMS=${1:?a directory of programs}
-export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 # A new systemd needs cgroup v2.
 
 # set_up I NAME
 set_up() {

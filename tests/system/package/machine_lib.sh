@@ -12,6 +12,7 @@
 DOCS=$SOURCE/docs
 # shellcheck disable=SC2034 # lib.sh uses it.
 POLL_PERIOD=0.2
+export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 # A new systemd needs cgroup v2.
 
 # Prints the directories of this test's cgroups in the hierarchies that systemd
 # uses: version 2, and version 1 if this machine still has that.

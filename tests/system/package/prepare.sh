@@ -4,7 +4,7 @@
 # them in another. Everything comes from the mirror that this machine uses. Only
 # the steps whose input has changed are repeated. Needs root.
 #
-# Usage: prepare.sh RELEASE DIR      RELEASE: bullseye, bookworm or trixie
+# Usage: prepare.sh RELEASE DIR      RELEASE: forky, or an older one for DIR/base alone
 # Result:
 #   DIR/base       a minimal system with systemd
 #   DIR/builder    base with the build dependencies; the packages are in /build
@@ -48,8 +48,8 @@ make_installed() {
 }
 
 step base "$release"
-# Debian 11 lacks the libraries, and only runs the archive.
-[ "$release" != bullseye ] || exit 0
+# Older releases lack the compiler, and only run the archive.
+[ "$release" = forky ] || exit 0
 step builder "$(sha256sum <"$top/debian/control")"
 step installed "${DEB_BUILD_OPTIONS:-} $(hash_sources)
 	$(sha256sum <"$top/tests/system/package/prepare.sh")"

@@ -3,7 +3,7 @@
 # Runs a test of the Debian packages in its own namespaces, after prepare.sh has
 # brought the packages and the Debian systems up to date.
 #
-# Usage: run.sh 'RELEASE...' TEST      RELEASE: bullseye, bookworm or trixie
+# Usage: run.sh 'RELEASE...' TEST
 #
 # PACKAGES names the directory that the tests share. The test finds the result
 # of prepare.sh for the last release in $DEBIAN.

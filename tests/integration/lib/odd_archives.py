@@ -86,6 +86,17 @@ def special_bits():
     assert [stat.S_IMODE(os.stat(name).st_mode) for name in "df"] == [0o1777, 0o6777]
 
 
+def other_acls():
+    """Only an access ACL overrides the permissions in the header."""
+    default = {"SCHILY.acl.default": ACL}
+    nfs4 = {"SCHILY.acl.ace": "owner@:rw-p--aARWcCos:-------:allow"}
+    access = {"SCHILY.acl.access": "user::rw-,group::r--,other::---"}
+    imports(archive(member("d", type=tarfile.DIRTYPE, mode=0o2775, pax_headers=default),
+                    member("f", mode=0o644, pax_headers=nfs4),
+                    member("g", mode=0o666, pax_headers=access)))
+    assert [stat.S_IMODE(os.stat(name).st_mode) for name in "dfg"] == [0o2775, 0o644, 0o640]
+
+
 def long_attribute():
     """Whether libarchive takes this name depends on its version."""
     name = "user." + "a" * 200

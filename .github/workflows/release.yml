@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
-      - run: .github/in-debian.sh 13 'apt-get -qq install debootstrap; packaging/release.sh'
+      - run: .github/in-debian.sh debian:13 'apt-get -qq install debootstrap; packaging/release.sh'
       - run: gh release create "$GITHUB_REF_NAME" --notes 'See CHANGELOG.md.' build/release/*.tar* build/release/SHA256SUMS
         env:
           GH_TOKEN: ${{ github.token }}

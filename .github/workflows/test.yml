@@ -15,7 +15,7 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false}
       # A strict run fails if a test lacks the user namespace that it needs.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .github/in-debian.sh 13 .ci/run
+      - run: .github/in-debian.sh debian:forky .ci/run
   arm64:
     runs-on: ubuntu-24.04-arm
     timeout-minutes: 60
@@ -23,7 +23,7 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .github/in-debian.sh 13 'STRICT_TESTS=true tests/run.sh'
+      - run: .github/in-debian.sh debian:forky 'STRICT_TESTS=true tests/run.sh'
   lint:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -31,7 +31,9 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       # The lints need the programs of Debian 12, so the job "test" skips some of them.
-      - run: .github/in-debian.sh 12 'STRICT_TESTS=true STRICT_LINTS=true tests/run.sh lint tidy'
+      - run: |
+          .github/in-debian.sh debian:12 'apt-get -qq install clang-22
+            CC=clang-22 STRICT_TESTS=true STRICT_LINTS=true tests/run.sh lint tidy'
   sanitizers:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
@@ -43,4 +45,4 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false}
       # The sanitizers need fixed address ranges, which more randomisation can occupy.
       - run: sudo sysctl vm.mmap_rnd_bits=28
-      - run: .github/in-debian.sh 13 'tests/run.sh --long ${{ matrix.part }}'
+      - run: .github/in-debian.sh gcc:16-trixie 'tests/run.sh --long ${{ matrix.part }}'

@@ -42,7 +42,7 @@ make_installed() {
 		apt-get -qq install /packages/huffleraft_*.deb
 		huffleraft --version
 		apt-get -qq install /packages/lib*.deb gcc libc6-dev pkgconf \
-			python3-minimal openssh-server procps rsync \
+			python3-minimal openssh-client openssh-server procps rsync \
 			cron curl prometheus prometheus-node-exporter
 		systemctl disable cron prometheus prometheus-node-exporter ssh'
 }

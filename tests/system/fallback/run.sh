@@ -28,7 +28,8 @@ interrupt() {
 bootstrap() {
 	as_user 'mkdir -p build/old && cd build/old
 		sudo top=/srv/huffleraft release=forky \
-			bash -ec ". \$top/packaging/root_lib.sh; make_base; inside base \"apt-get update\""'
+			bash -ec ". \$top/packaging/root_lib.sh; make_base; copy_base new
+				inside new \"apt-get update\""'
 }
 
 # Ubuntu 22.04 has Debian's keyring of 2021, and a debootstrap that creates /bin first.

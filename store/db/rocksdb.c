@@ -368,7 +368,7 @@ static int open_failed(struct db *db, char *message, struct err *err)
 		err_set(err, ERR_EXIT_MISMATCH,
 			"%s: its table format needs a newer version of RocksDB; "
 			"start the node once with a huffleraft built on "
-			"Debian 13, which converts the tables",
+			"Debian 13 or later, which converts the tables",
 			path);
 		rv = -EOPNOTSUPP;
 	} else if (strstr(message, "Column families not opened") != NULL) {

@@ -27,7 +27,7 @@ case ${1:-} in
 explain)
 	cat <<-END
 		This system lacks GCC 16 or a library, so the work is done as root in a private Debian 14.
-		That installs debootstrap and fuse3 here, downloads about 400 MB and takes 4 GB.
+		That installs debootstrap and fuse3 here, downloads about 300 MB and takes 4 GB.
 		To build natively instead, press Ctrl-C, and run .ci/install to see what is missing.
 		For a container, the image debian:forky is quicker, because it has all that is needed.
 		To delete the Debian later, run: sudo rm -rf $(printf %q "$BUILD/release")

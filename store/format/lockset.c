@@ -133,6 +133,7 @@ int lockset_decode(struct lockset *out, const void *buf, size_t len)
 	for (size_t i = 0; i < n_waiting; i++) {
 		get_lock(&r, &out->waiting[i].lock);
 		out->waiting[i].seq = bytes_get_u64(&r);
+		r.failed |= out->waiting[i].lock.kind == LOCK_KIND_CLAIM;
 	}
 	out->n_held = n_held;
 	out->n_waiting = n_waiting;
@@ -212,14 +213,63 @@ const struct store_lock *lockset_find_owner(const struct lockset *set,
 	return NULL;
 }
 
+const struct store_lock *lockset_find_claim(const struct lockset *set,
+					    uint64_t session)
+{
+	for (size_t i = set->n_held;
+	     i > 0 && set->held[i - 1].kind == LOCK_KIND_CLAIM; i--) {
+		if (set->held[i - 1].session != session) {
+			return &set->held[i - 1];
+		}
+	}
+	return NULL;
+}
+
+/* An exclusive claim is the file's only claim, so it sorts last. */
+static bool is_mapped_by_other(const struct lockset *set, uint64_t session)
+{
+	const struct store_lock *last =
+		set->n_held > 0 ? &set->held[set->n_held - 1] : NULL;
+
+	return last != NULL && last->kind == LOCK_KIND_CLAIM &&
+	       last->type == LOCK_TYPE_EXCLUSIVE && last->session != session;
+}
+
+/* Returns true for a downgrade, or for a lock that its owner has already. */
+static bool adds_nothing(const struct lockset *set,
+			 const struct store_lock *want)
+{
+	for (size_t i = 0; i < set->n_held; i++) {
+		const struct store_lock *held = &set->held[i];
+
+		if (compare_owners(held, want) == 0 &&
+		    held->start <= want->start && want->end <= held->end) {
+			return want->type <= held->type;
+		}
+	}
+	return false;
+}
+
+bool lockset_awaits_mapping(const struct lockset *set,
+			    const struct store_lock *want)
+{
+	return is_mapped_by_other(set, want->session) &&
+	       lockset_conflict(set, want) == NULL && !adds_nothing(set, want);
+}
+
 bool lockset_must_wait(const struct lockset *set, const struct store_lock *want,
 		       size_t n)
 {
-	if (lockset_conflict(set, want) != NULL) {
+	if (lockset_conflict(set, want) != NULL ||
+	    lockset_awaits_mapping(set, want)) {
 		return true;
 	}
 	for (size_t i = 0; i < n; i++) {
-		if (are_in_conflict(&set->waiting[i].lock, want)) {
+		const struct store_lock *earlier = &set->waiting[i].lock;
+
+		/* A mapper must not wait for those who wait for it. */
+		if (are_in_conflict(earlier, want) &&
+		    !is_mapped_by_other(set, earlier->session)) {
 			return lockset_find_owner(set, want) == NULL;
 		}
 	}

@@ -4,8 +4,8 @@
  *
  * An owner is identified by {session, owner, kind}. An owner's POSIX locks are
  * non-overlapping shared or exclusive ranges, and adjacent ranges of the same
- * type are merged. A FLOCK lock covers the whole file. Locks of different kinds
- * never conflict.
+ * type are merged. The other kinds cover the whole file. Locks of different
+ * kinds never conflict, but see lockset_awaits_mapping().
  *
  * A request waits for conflicting holders and for earlier conflicting requests,
  * so that a stream of readers cannot starve a writer. An owner that already
@@ -82,6 +82,18 @@ void lock_tally_sum(struct lock_tally *tally);
 /* Returns another owner's lock that conflicts with `want`, or NULL. */
 const struct store_lock *lockset_conflict(const struct lockset *set,
 					  const struct store_lock *want);
+
+/* Returns a claim of a session other than `session`, or NULL. */
+const struct store_lock *lockset_find_claim(const struct lockset *set,
+					    uint64_t session);
+
+/*
+ * Returns true if nothing but another session's exclusive claim keeps `want`
+ * from being granted. That session may have stores that it has not written
+ * back, which the lock's holder would miss.
+ */
+bool lockset_awaits_mapping(const struct lockset *set,
+			    const struct store_lock *want);
 
 /* Returns whether a request queued behind the first `n` waiters must wait. */
 bool lockset_must_wait(const struct lockset *set, const struct store_lock *want,

@@ -71,7 +71,8 @@ struct transaction_place {
 struct transaction_guard {
 	struct transaction_place at;
 	struct transaction_place from; /* The file of a link or a move. */
-	bool is_unlocked;              /* Nobody holds a lock on either file. */
+	/* Neither file has a lock, other than a running program's claim. */
+	bool is_unlocked;
 };
 
 struct transaction_step {

@@ -121,7 +121,7 @@ int cut_apply(struct delta *delta, const struct command *cmd,
 	if (!replaces && cmd->data_len > 0) {
 		return refuse(out, -EINVAL);
 	}
-	rv = tree_get_file(delta, cmd->ino, &inode, out);
+	rv = tree_get_file(delta, cmd, &inode, out);
 	if (rv != 0) {
 		return rv;
 	}

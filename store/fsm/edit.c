@@ -55,10 +55,6 @@ static int check_guard(struct delta *delta, const struct transaction_step *step,
 {
 	const uint64_t ino =
 		found->ino != 0 ? found->ino : TRANSACTION_NO_INODE;
-	const uint8_t *locks;
-	struct key key;
-	size_t len;
-	int rv;
 
 	if ((place.parent != 0 && place.parent != found->parent) ||
 	    (place.ino != 0 && place.ino != ino)) {
@@ -67,13 +63,7 @@ static int check_guard(struct delta *delta, const struct transaction_step *step,
 	if (!step->guard.is_unlocked || found->ino == 0) {
 		return 0;
 	}
-	/* The file is locked if, and only if, it has a lock record. */
-	key_inode(&key, found->ino);
-	rv = delta_get(delta, FAMILY_LOCK, &key, &locks, &len);
-	if (rv == 0) {
-		return refuse(out, -EBUSY);
-	}
-	return rv == -ENOENT ? 0 : rv;
+	return lock_check_unlocked(delta, found->ino, out);
 }
 
 static uint32_t mode_of(const struct transaction_step *step)
@@ -234,6 +224,9 @@ int edit_apply(struct delta *delta, const struct transaction_step *step,
 	if ((step->op == TRANSACTION_REMOVE && result.code == -ENOENT) ||
 	    (step->op == TRANSACTION_REMOVEXATTR && result.code == -ENODATA)) {
 		return 0;
+	}
+	if (result.code == -ETXTBSY) {
+		out->inode = result.inode;
 	}
 	return refuse(out, result.code);
 }

@@ -18,6 +18,17 @@
  * Each exclusive grant takes the next number of the fence counter and stores it
  * in the inode, where it outlives the lock.
  *
+ * A "claim" is a lock that a node takes for itself (fs/lock/claim.h). It is
+ * exclusive for a writable mapping, and shared for a running program. It never
+ * waits in the queue, and takes no fencing number. Unlike the other locks, it
+ * is mandatory. These fail with -ETXTBSY:
+ *
+ *   - a conflicting claim;
+ *   - a change of the contents by another session;
+ *   - a change of the contents by any transaction, which no kernel sees;
+ *   - beside an exclusive claim, another session's lock that may not wait. One
+ *     that may wait stays in the queue until the claim has ended.
+ *
  * One record per file holds its lockset. A key per session and file finds the
  * locks when the session ends. lock_limit.c counts and limits them.
  *
@@ -246,6 +257,54 @@ static enum lock_result request_lock(struct file_locks *file,
 	return LOCK_QUEUED;
 }
 
+/* Refuses a command because of a claim, and names the file in the result. */
+static int refuse_claimed(uint64_t ino, struct command_result *out)
+{
+	out->inode = (struct inode){.ino = ino};
+	return refuse(out, -ETXTBSY);
+}
+
+static int request_claim(struct file_locks *file, const struct store_lock *want,
+			 struct command_result *out)
+{
+	struct record_inode inode;
+	int rv;
+
+	if (lockset_conflict(&file->set, want) != NULL) {
+		return refuse_claimed(file->ino, out);
+	}
+	(void)lockset_put(&file->set, want);
+	grant(file); /* The session's waiters may now pass those of others. */
+	rv = delta_get_inode(file->delta, file->ino, &inode);
+	out->value = LOCK_GRANTED;
+	if (rv == 0) {
+		out->inode = inode.attr;
+	}
+	return rv == -ENOENT ? 0 : rv;
+}
+
+static int acquire(struct file_locks *file, const struct command *cmd,
+		   const struct store_lock *want, struct command_result *out)
+{
+	/* Check the worst case first: request_lock() is not undone. */
+	const int rv =
+		lock_limit_check(file->delta, cmd, file->weight,
+				 file->weight + LOCKSET_WAITING_WEIGHT, out);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (want->kind == LOCK_KIND_CLAIM) {
+		return request_claim(file, want, out);
+	}
+	if ((cmd->flags & COMMAND_LOCK_WAIT) == 0 &&
+	    lockset_awaits_mapping(&file->set, want)) {
+		return refuse_claimed(file->ino, out);
+	}
+	out->value = request_lock(file, cmd, want);
+	return 0;
+}
+
 int lock_apply(struct delta *delta, const struct command *cmd,
 	       struct command_result *out)
 {
@@ -253,6 +312,10 @@ int lock_apply(struct delta *delta, const struct command *cmd,
 	struct file_locks file;
 	int rv = 0;
 
+	if (want.kind == LOCK_KIND_CLAIM &&
+	    delta->cluster_version < CLUSTER_VERSION_CLAIMS) {
+		return refuse(out, -EOPNOTSUPP);
+	}
 	want.session = cmd->session;
 	if (delta->cluster_version >= CLUSTER_VERSION_LOCK_USERS) {
 		want.has_uid = delta->caller_uid != STORE_UID_UNKNOWN;
@@ -268,13 +331,7 @@ int lock_apply(struct delta *delta, const struct command *cmd,
 	if (rv == 0 && want.type == LOCK_TYPE_UNLOCK) {
 		rv = unlock(delta, &file, cmd, &want, out);
 	} else if (rv == 0) {
-		/* Check the worst case first: request_lock() is not undone. */
-		rv = lock_limit_check(delta, cmd, file.weight,
-				      file.weight + LOCKSET_WAITING_WEIGHT,
-				      out);
-		if (rv == 0) {
-			out->value = request_lock(&file, cmd, &want);
-		}
+		rv = acquire(&file, cmd, &want, out);
 	}
 	if (rv == 0) {
 		rv = file_put(delta, &file, cmd->session);
@@ -314,6 +371,41 @@ int lock_refresh_result(struct delta *delta, const struct command *cmd,
 	 */
 	if (rv == 0 && !lockset_is_waiting(&file.set, cmd->session, cmd->seq)) {
 		out->value = LOCK_GRANTED;
+	}
+	file_fini(&file);
+	return rv;
+}
+
+/* ---- Checks of other commands --------------------------------------- */
+
+int lock_check_unclaimed(struct delta *delta, uint64_t ino, uint64_t session,
+			 struct command_result *out)
+{
+	struct file_locks file;
+	int rv;
+
+	if (delta->cluster_version < CLUSTER_VERSION_CLAIMS) {
+		return 0;
+	}
+	rv = file_get(delta, ino, &file);
+	if (rv == 0 && lockset_find_claim(&file.set, session) != NULL) {
+		rv = refuse_claimed(ino, out);
+	}
+	file_fini(&file);
+	return rv;
+}
+
+int lock_check_unlocked(struct delta *delta, uint64_t ino,
+			struct command_result *out)
+{
+	struct file_locks file;
+	int rv = file_get(delta, ino, &file);
+
+	/* Claims sort last, and a request waits only while a lock is held. */
+	if (rv == 0 && file.set.n_held > 0 &&
+	    (file.set.held[0].kind != LOCK_KIND_CLAIM ||
+	     file.set.held[0].type == LOCK_TYPE_EXCLUSIVE)) {
+		rv = refuse(out, -EBUSY);
 	}
 	file_fini(&file);
 	return rv;

@@ -199,7 +199,10 @@ static int check_put(struct plan *plan, size_t i, struct command_result *out)
 	if (step->value_len > MAX(inode->size, plan->delta->limits.value_max)) {
 		return refuse(out, -EFBIG);
 	}
-	if (step->ttl_ms != 0 || step->ephemeral) {
+	if (old != NULL) {
+		rv = lock_check_unclaimed(plan->delta, old->ino, 0, out);
+	}
+	if (rv == 0 && (step->ttl_ms != 0 || step->ephemeral)) {
 		rv = expiry_check(plan->delta, old, step->ephemeral,
 				  &plan->expiring, out);
 	}

@@ -52,7 +52,7 @@ int __wrap_datadir_set_cluster_version(struct datadir *datadir,
 				       unsigned version, struct err *err)
 {
 	if (s.is_old && !s.is_raising) {
-		version = CLUSTER_VERSION_CUT - 1;
+		version = CLUSTER_VERSION_OLDEST;
 	}
 	return __real_datadir_set_cluster_version(datadir, version, err);
 }
@@ -154,8 +154,7 @@ static void prepare(struct writer *w, struct store *store)
 				      .parent = STORE_ROOT_INO,
 				      .name = name,
 				      .name_len = sizeof(name) - 1};
-	} else if (store_cluster_version(store) >= CLUSTER_VERSION_CUT &&
-		   w->seen_n < SEEN_MAX && sim_chance(300)) {
+	} else if (w->seen_n < SEEN_MAX && sim_chance(300)) {
 		w->is_open = true;
 		c->type = COMMAND_CUT;
 		c->seen = (struct command_seen){inode.written, inode.size,

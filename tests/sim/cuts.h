@@ -5,8 +5,8 @@
  * 1. Once a truncation is acknowledged, no number that its open saw is left.
  * 2. An acknowledged append stays, unless such an open has seen it.
  *
- * The cluster may begin below CLUSTER_VERSION_CUT. The clients then only
- * append, and have the leader raise the version at a random time.
+ * The cluster may begin at CLUSTER_VERSION_OLDEST. The clients then have the
+ * leader raise the version at a random time.
  */
 #pragma once
 

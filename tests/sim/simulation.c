@@ -23,6 +23,7 @@
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/tempdir.h"
 #include "tests/sim/absences.h"
+#include "tests/sim/claims.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/cuts.h"
 #include "tests/sim/faults.h"
@@ -302,7 +303,8 @@ static bool is_converged(void)
 	unsigned i;
 
 	if (leader == NULL || !clients_idle() || !transactions_idle() ||
-	    !cuts_idle() || !locks_idle(leader) || !members_idle()) {
+	    !cuts_idle() || !claims_idle() || !locks_idle(leader) ||
+	    !members_idle()) {
 		return false;
 	}
 	(void)machine_view(leader, &view);
@@ -336,6 +338,7 @@ static void stop_activity(void)
 	clients_stop();
 	transactions_stop();
 	cuts_stop();
+	claims_stop();
 	locks_stop();
 	lease_reads_stop();
 }
@@ -512,6 +515,7 @@ static void compare_members(void)
 	store_check(leader->node->replica.store);
 	clients_check_end(leader->node);
 	locks_check_end(leader->node->replica.store);
+	claims_check_end(leader->node->replica.store);
 }
 
 static void set_up(const struct simulation_config *c, const char *dir)
@@ -585,6 +589,7 @@ static void run_phases(void)
 		}
 		transactions_start(config->think_max_us);
 		cuts_start(2 * config->think_max_us);
+		claims_start(2 * config->think_max_us);
 		(void)simulation_wait(NULL, config->duration_us);
 		heal_a_quorum();
 	}
@@ -629,6 +634,7 @@ void simulation_run(const struct simulation_config *c,
 		.transfers = transactions_count()->transfers,
 		.expired = transactions_count()->expired,
 		.cuts = cuts_kept(),
+		.refusals = claims_refusals(),
 		.handovers = locks_handovers(),
 	};
 	tear_down();

@@ -15,6 +15,7 @@
  *   difference;
  * - the results that clients receive, including those of transactions and of
  *   truncations, also across a raise of the cluster version (cuts.h);
+ * - that no node writes a file that another has claimed (claims.h);
  * - that a read right after a write sees all that any node has applied, also
  *   with --uneven, which slows down some links and disks;
  * - that no session or file expires early;
@@ -87,6 +88,7 @@ struct simulation_result {
 	uint64_t transfers;    /* Of transactions.h. */
 	uint64_t expired;
 	uint64_t cuts;      /* Of cuts.h: those that kept appended numbers. */
+	uint64_t refusals;  /* Of claims.h. */
 	uint64_t handovers; /* Of locks.h. */
 };
 

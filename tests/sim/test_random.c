@@ -163,6 +163,7 @@ static void add(struct simulation_result *sum,
 	sum->transfers += r->transfers;
 	sum->expired += r->expired;
 	sum->cuts += r->cuts;
+	sum->refusals += r->refusals;
 	sum->handovers += r->handovers;
 }
 
@@ -307,7 +308,8 @@ static bool did_work(const struct arguments *a,
 		       sum->handovers > 0;
 	}
 	return sum->operations > 0 && sum->transfers > 0 && sum->expired > 0 &&
-	       sum->cuts > 0 && (sum->lease_reads > 0) == a->leases;
+	       sum->cuts > 0 && sum->refusals > 0 &&
+	       (sum->lease_reads > 0) == a->leases;
 }
 
 int main(int argc, char **argv)

@@ -18,5 +18,13 @@ enum { LOCKS_LISTED_MAX = 1000, LOCKS_LOST_MAX = 100 };
  */
 int locks_json(const struct control *control, uid_t uid, char **text);
 
+struct store_lock;
+
+/*
+ * Says which node holds a claim, and why. Returns NULL if memory is short.
+ * Owns: the caller frees it.
+ */
+char *locks_explain_claim(struct node *node, const struct store_lock *claim);
+
 /* Logs the locks that this node's programs hold, before a stop ends them. */
 void locks_log_own(struct node *node, const struct logger *logger);

@@ -20,6 +20,7 @@
  *
  *   struct node_memory   the session, and which orphans have expired
  *   handle.h             provisional files, aliases, handles and lock owners
+ *   claim.h              the claims of mappings and running programs
  *   cleanup.h            unlocks and cancels that wait for a retry
  *   readdir.c            listings and their cookies
  *   control_file.h       open control files

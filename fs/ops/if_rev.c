@@ -8,6 +8,7 @@
 
 #include "fs/file/deferred.h"
 #include "fs/file/swap.h"
+#include "fs/ops/claimed.h"
 #include "store/format/transaction.h"
 
 struct swap_request {
@@ -176,7 +177,7 @@ static void propose_after_barrier(struct request *r, int status)
 		status = -EROFS; /* Nothing was proposed. */
 	}
 	if (status == 0) {
-		request_propose(r, finish);
+		claimed_propose(r, finish);
 	} else {
 		finish(r, status);
 	}
@@ -195,7 +196,7 @@ static void start(struct request *r, int status)
 				    DEFERRED_OF_CALLER, r, start)) {
 		return;
 	} else if (!swap_of(r)->removes && build(r) == 0) {
-		request_propose(r, finish);
+		claimed_propose(r, finish);
 	} else {
 		request_read_barrier(r, propose_after_barrier);
 	}

@@ -42,6 +42,7 @@ static const struct {
 	[SAVED_PAST] = {NUMBERS(past), 0},
 	[SAVED_WALK] = {NUMBERS(walk), 0},
 	[SAVED_RANGE] = {NUMBERS(range), 0},
+	[SAVED_CLAIM] = {NUMBERS(claim), 0},
 };
 
 /* Encodes or decodes the part of a record after its size and kind. */

@@ -52,6 +52,7 @@ enum saved_kind {
 	SAVED_PAST = 19, /* It also survives a crash. */
 	SAVED_WALK = 20, /* It also survives a crash. */
 	SAVED_RANGE = 21,
+	SAVED_CLAIM = 22,
 	SAVED_KINDS,
 };
 
@@ -136,6 +137,12 @@ struct saved_range {
 	uint64_t ino, owner, start, end, type;
 };
 
+/* A struct claim of fs/lock/claim.c. It follows the file's handles. */
+struct saved_claim {
+	uint64_t ino, type, owner, asked_in, held_in, since, uid, pid;
+	uint64_t is_used, is_lost;
+};
+
 /* The cancellation of the LOCK command `seq`, or an unlock if `seq` is 0. */
 struct saved_cleanup {
 	uint64_t ino, session, seq, owner, kind, is_gone;
@@ -186,6 +193,7 @@ struct saved {
 		struct saved_handle handle;
 		struct saved_owner owner;
 		struct saved_range range;
+		struct saved_claim claim;
 		struct saved_cleanup cleanup;
 		struct saved_listing listing;
 		struct saved_cookie cookie;

@@ -392,7 +392,7 @@ static void assert_not_invalidated(unsigned before)
 }
 
 /* Otherwise a killed daemon could wait for its own reply for ever. */
-TEST(invalidation_waits_for_page_reads_and_writers, FUSE_FAKE_CACHING)
+TEST(invalidation_waits_for_page_reads_and_mappings, FUSE_FAKE_CACHING)
 {
 	uint64_t ino = fuse_fake_file(f, "k", "v1");
 	const struct command append = {.type = COMMAND_WRITE,
@@ -400,12 +400,17 @@ TEST(invalidation_waits_for_page_reads_and_writers, FUSE_FAKE_CACHING)
 				       .flags = COMMAND_APPEND,
 				       .data = (const uint8_t *)"+",
 				       .data_len = 1};
+	struct command replace = {.type = COMMAND_WRITE,
+				  .ino = ino,
+				  .flags = COMMAND_REPLACE,
+				  .data = (const uint8_t *)"value",
+				  .data_len = 4};
 	struct fuse_file_info reader;
 	struct fuse_file_info writer;
 	unsigned before = fuse_fake_invalidations();
 
 	fuse_fake_stop_tick(f);
-	page_cache_set_contact(&f->fs->page_cache, true);
+	page_cache_set_contact(&f->fs->page_cache, true, true);
 	assert_int_equal(page_cache_start(&f->fs->page_cache, NULL), 0);
 	reader = open_file(f, ino, O_RDONLY);
 	assert_int_equal(FAKE(f, fs_op_read, ino, 4096, 0, &reader), 0);
@@ -420,13 +425,21 @@ TEST(invalidation_waits_for_page_reads_and_writers, FUSE_FAKE_CACHING)
 	writer = open_file(f, ino, O_RDWR);
 	assert_int_equal(FAKE(f, fs_op_read, ino, 4096, 0, &reader), 0);
 	before = fuse_fake_invalidations();
-	assert_int_equal(fuse_fake_apply_remote(f, &append), 0);
+	assert_int_equal(fuse_fake_apply_remote(f, &replace), 0);
+	await(fuse_fake_invalidations, before);
+
+	/* The pages of a writable mapping may be dirty. */
+	assert_int_equal(FAKE(f, fs_op_read, ino, 4096, 0, &reader), 0);
+	page_cache_set_mapping(&f->fs->page_cache, ino, MAPPING_CLAIMED);
+	before = fuse_fake_invalidations();
+	replace.data_len++;
+	assert_int_equal(fuse_fake_apply_remote(f, &replace), 0);
 	assert_not_invalidated(before);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &writer), 0);
 	await(fuse_fake_invalidations, before);
 
 	page_cache_stop(&f->fs->page_cache);
-	assert_int_equal(atomic_load(&stored_size), 4);
+	assert_int_equal(atomic_load(&stored_size), 5);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &reader), 0);
 }
 

@@ -2,7 +2,7 @@
 #
 # Tests that a reload starts no write-back while writes fail, without a quorum or on
 # a full disk. It would lose the stores to a mapping. A full disk that blocks no
-# write must not keep the mapping from following changes.
+# write must not delay the write-back.
 #
 # Usage: reload_mapped.sh [OPTION...]     for the node that reloads
 
@@ -13,8 +13,10 @@ need_fuse
 . "$(dirname "$0")/../lib/keeper_lib.sh"
 
 NODE_OPTIONS="--election-timeout 1s --request-timeout 2s --session-timeout 120s"
+# A reader brings the page in, so the node takes no claim, which would rule out the refresh.
 MAPPER='import mmap, os, sys, time
 pages = mmap.mmap(os.open(sys.argv[1], os.O_RDWR), 0)
+mmap.mmap(os.open(sys.argv[1], os.O_RDONLY), 0, prot=mmap.PROT_READ)[0]
 pages[:3] = b"new"
 print("stored")
 while pages[:3] != b"end":
@@ -46,8 +48,8 @@ start_node_1() {
 # check_recovery NAME: ends that job.
 check_recovery() {
 	check "the store then reaches node 1" poll is new limit cat "$WORK/m1/$1"
-	must "node 1 changes the file" poll in_shell sh 'echo end 1<>"$1"' "$WORK/m1/$1"
-	check "the mapping follows changes again, and msync reports no loss" job_ends "$1" 0
+	must "node 2 changes the file" poll in_shell sh 'echo end 1<>"$1"' "$WORK/m2/$1"
+	check "the mapping shows that change, and msync reports no loss" job_ends "$1" 0
 }
 
 : >"$WORK/n2.conf"

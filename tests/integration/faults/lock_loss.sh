@@ -92,7 +92,7 @@ check_paused_holder() {
 			"$WORK/readyw$1" "$WORK/gow$1"
 	check_mapped "n$1: a third holder locks a mapped file" \
 		spawn "mapper$1" mapper "$WORK/m$1/$file.m" \
-			"$WORK/readym$1" "$WORK/gom$1"
+			"$WORK/readym$1" "$WORK/gow$1"
 	must "n$1: a fourth holder locks, and will truncate" \
 		spawn "truncator$1" truncator "$WORK/m$1/$file.t" \
 			"$WORK/readyt$1" "$WORK/got$1"
@@ -107,7 +107,7 @@ check_paused_holder() {
 	check "n$2: the first lock is held until the pause" is busy py try "$WORK/m$2/$file" flock
 	check "n$2: the second lock is held until the pause" is busy py try "$WORK/m$2/$file.w" posix
 	check "n$1 is paused" signal_node "$1" STOP
-	must "n$1: the second holder writes during the pause" \
+	must "n$1: the second and third holders write during the pause" \
 		touch "$WORK/gow$1"
 	check "n$2: the waiter gets the lock when the session expires" \
 		printed "next$1" "waits locked"
@@ -121,6 +121,8 @@ check_paused_holder() {
 	check "n$1 resumes" signal_node "$1" CONT
 	check "n$1: the write during the pause is refused" \
 		printed "writer$1" "write ESTALE"
+	check_mapped "n$1: the msync during the pause fails with ESTALE" \
+		printed "mapper$1" "msync ESTALE"
 	must "n$1: the first holder continues" touch "$WORK/go$1"
 	check "n$1: it gets ESTALE until it unlocks" printed "fenced$1" \
 		"write ESTALE read ESTALE truncate ESTALE lock ESTALE write ESTALE unlock ESTALE lock ok read second"
@@ -137,9 +139,6 @@ check_paused_holder() {
 	check "n$1: a lost fcntl lock stops every truncation by its process" \
 		printed "truncator$1" "ftruncate ESTALE truncate ESTALE open ESTALE"
 	check "n$2: no such truncation was applied" holds "$WORK/m$2/$file.t" second
-	check_mapped "n$1: the third stores into its mapping" touch "$WORK/gom$1"
-	check_mapped "n$1: msync fails with ESTALE" \
-		printed "mapper$1" "msync ESTALE"
 	check_mapped "n$2: the mapped write was not applied" \
 		holds "$WORK/m$2/$file.m" second
 	check "n$1: .error says why" limit grep -q "has lost its locks" \

@@ -107,7 +107,7 @@ def a_later_mapping_has_the_newest_value(a, b):
             file.seek(PAGE)
             file.write(new)
         # Map through an old descriptor and through a new one.
-        with mmap.mmap(fd, 3 * PAGE - PAGE) as m:
+        with mmap.mmap(fd, 2 * PAGE, prot=mmap.PROT_READ) as m:
             equal(m[0:6], new)
             equal(m[PAGE : PAGE + 6], new)
         with mapped(b + "/k", flags=mmap.MAP_PRIVATE) as m:
@@ -174,7 +174,7 @@ def writeback_does_not_undo_a_truncation(a, b):
         m = mapped(a + "/k", prot=WRITE)
         for at in range(0, 3 * PAGE, 10):
             m[at] = ord("y")
-        os.truncate(b + "/k", size)
+        os.truncate(a + "/k", size)  # Another node may not.
         m.flush()
         m.close()
         for directory in (b, a):

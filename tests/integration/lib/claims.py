@@ -1,0 +1,608 @@
+#!/usr/bin/env python3
+"""The cases of posix/claims.sh. Usage: claims.py CASE A B DATA
+
+A and B are the mounts of two nodes, and DATA is the data directory of A's node.
+Every function with the parameters (a, b) is a case that needs no more than that.
+"""
+
+import ctypes
+import errno
+import fcntl
+import json
+import mmap
+import os
+import re
+import shutil
+import signal
+import sqlite3
+import struct
+import subprocess
+import sys
+import threading
+import time
+
+from locks import getlk, is_busy, lock, opened, until, waits
+
+PAGE = mmap.PAGESIZE
+LARGE = 16 * 1024 * 1024
+NOBODY = 65534
+KINDS = ("flock", "posix", "ofd")
+
+
+def equal(found, expected):
+    assert found == expected, f"found {found!r:.200}, expected {expected!r:.200}"
+
+
+def put(path, data):
+    with open(path, "wb") as file:
+        file.write(data)
+
+
+def get(path):
+    with open(path, "rb") as file:
+        return file.read()
+
+
+def mapped(path):
+    """Returns a descriptor and a mapping whose first page is cached."""
+    fd = opened(path)
+    pages = mmap.mmap(fd, 0)
+    pages[0]
+    return fd, pages
+
+
+def requests(mount, operation):
+    """Returns how many of the kernel's requests of that kind were answered."""
+    lines = re.findall(rf'fuse_ops_total{{op="{operation}".*}} (\d+)',
+                       get(mount + "/.metrics").decode())
+    assert lines, f"no {operation} is counted"
+    return sum(map(int, lines))
+
+
+def page_reads(mount, action):
+    first = requests(mount, "read")
+    before = requests(mount, "read")
+    action()
+    return requests(mount, "read") - before - (before - first)
+
+
+def daemon():
+    return int(get(DATA + "/LOCK"))
+
+
+def reload(mount):
+    subprocess.run([os.environ["HUFFCTL"], "reload", "--mount", mount], check=True)
+
+
+def fails(error, function, *args):
+    try:
+        function(*args)
+    except OSError as e:
+        equal(errno.errorcode[e.errno], errno.errorcode[error])
+    else:
+        raise AssertionError("the call succeeded")
+
+
+def start(function, *args):
+    """Runs the function in a new process, and returns a function that awaits it.
+
+    That function takes the signal that must have killed the process, if any.
+    """
+    pid = os.fork()
+    if pid == 0:
+        try:
+            function(*args)
+        except BaseException:
+            sys.excepthook(*sys.exc_info())
+            os._exit(1)
+        os._exit(0)
+    return lambda killer=0: equal(os.waitpid(pid, 0)[1] & ~0x80, killer)
+
+
+def add_one(fd, pages, kind, offset=0):
+    lock(fd, kind, "exclusive")
+    struct.pack_into("Q", pages, offset, struct.unpack_from("Q", pages, offset)[0] + 1)
+    lock(fd, kind, "unlock")
+
+
+def counter(path):
+    return struct.unpack_from("Q", get(path))[0]
+
+
+def claims(path):
+    """Returns the kind and the node of each claim on the file."""
+    ino = os.stat(path).st_ino
+    return [(entry["kind"], entry["node"])
+            for entry in json.loads(get(os.path.dirname(path) + "/.locks"))["locks"]
+            if entry["inode"] == ino and entry["kind"] in ("mapping", "program")]
+
+
+def name_of(mount):
+    return json.loads(get(mount + "/.status.json"))["name"]
+
+
+def close(fd, pages):
+    pages.close()
+    os.close(fd)
+
+
+def huffctl(status, *args, user=None):
+    """Expects that exit status, and returns the messages."""
+    program = os.open(os.environ["HUFFCTL"], os.O_RDONLY)  # Its path may be closed to the user.
+    result = subprocess.run([f"/proc/self/fd/{program}", *args], pass_fds=[program], user=user,
+                            stderr=subprocess.PIPE, text=True, check=False)
+    assert result.returncode == status, result
+    return result.stderr
+
+
+# ---- The rule ----------------------------------------------------------
+
+
+def another_node_waits_for_a_mapping_or_is_told_why(a, b):
+    put(a + "/k", b"old")
+    early = opened(b + "/k")
+    fd, pages = mapped(a + "/k")
+    pages[:] = b"own"
+    equal(claims(b + "/k"), [("mapping", name_of(a))])
+    fails(errno.ETXTBSY, lock, early, "flock", "shared", False)
+    assert f"{name_of(a)} has mapped the file".encode() in get(b + "/.error")
+    writer = subprocess.Popen(["printf", "N"], stdout=early)
+    until(lambda: waits(writer.pid))
+    close(fd, pages)
+    equal((writer.wait(), get(a + "/k")), (0, b"Nwn"))
+
+
+def short_programs_take_turns(a, b):
+    def count(path, kind):
+        for _ in range(10):
+            fd = opened(path)
+            lock(fd, kind, "exclusive")
+            with mmap.mmap(fd, 0) as pages:
+                pages[0] += 1
+            os.close(fd)
+
+    for kind in KINDS:
+        put(a + "/k", bytes(8))
+        for wait in [start(count, mount + "/k", kind) for mount in (a, b)]:
+            wait()
+        equal(counter(a + "/k"), 20)
+
+
+def an_open_that_has_waited_finds_the_new_file(a, b):
+    put(a + "/k", b"old")
+    fd, pages = mapped(a + "/k")
+    child = subprocess.Popen(["sh", "-c", 'echo $$; exec cat <>"$1"', "sh", b + "/k"],
+                             stdout=subprocess.PIPE)
+    pid = int(child.stdout.readline())
+    until(lambda: waits(pid))
+    put(a + "/next", b"new")
+    os.rename(a + "/next", a + "/k")
+    close(fd, pages)
+    equal(child.communicate()[0], b"new")
+
+
+def a_standby_waits_for_the_lock_and_gets_all_stores(a, b):
+    def standby(kind):
+        close(fd, pages)  # Those of the primary.
+        own = opened(b + "/k")
+        assert is_busy(own, kind, "exclusive")
+        lock(own, kind, "exclusive")
+        equal(os.pread(own, 3, 0), b"new")
+
+    for kind in ("flock", "ofd"):
+        put(a + "/k", b"old")
+        fd, pages = mapped(a + "/k")
+        lock(fd, kind, "exclusive")
+        wait = start(standby, kind)
+        until(lambda: b'"waiting": true' in get(a + "/.locks"))
+        for value in (b"one", b"new"):  # The waiter must not get in between.
+            pages[:] = value
+            lock(fd, kind, "unlock")
+            lock(fd, kind, "exclusive", wait=False)
+        close(fd, pages)
+        wait()
+
+
+def the_claim_ends_with_the_last_writable_descriptor(a, b):
+    put(a + "/last", b"old")
+    reader, writer = os.open(a + "/last", os.O_RDONLY), opened(a + "/last")
+    close(*mapped(a + "/last"))
+    put(a + "/barrier", b"")
+    assert claims(b + "/last")
+    os.close(writer)
+    until(lambda: not claims(b + "/last"))
+    equal(os.getxattr(reader, "user.huffleraft.fence"), b"0")
+
+
+def an_exclusive_lock_claims_pages_that_a_reader_has_brought(a, b):
+    put(a + "/k", b"old")
+    fd = opened(a + "/k")
+    pages = mmap.mmap(fd, 0)
+    equal(mmap.mmap(os.open(a + "/k", os.O_RDONLY), 0, prot=mmap.PROT_READ)[:], pages[:])
+    lock(fd, "flock", "exclusive")
+    assert claims(b + "/k")
+
+
+def an_exclusive_lock_claims_a_page_that_the_daemon_has_filled(a, b):
+    put(a + "/byte", b"x")  # The daemon sets the kernel's size by storing the last byte.
+    fd = opened(a + "/byte")
+    with mmap.mmap(fd, 0) as pages:
+        lock(fd, "flock", "exclusive")
+        pages[0] = 1
+        assert claims(b + "/byte")
+
+
+def a_write_back_claims_a_mapping_that_became_writable(a, b):
+    libc = ctypes.CDLL(None)
+    libc.mmap.restype = ctypes.c_void_p
+    put(a + "/k", b"old")
+    fd = opened(a + "/k")
+    address = ctypes.c_void_p(libc.mmap(None, PAGE, mmap.PROT_READ, mmap.MAP_SHARED, fd, ctypes.c_long()))
+    equal(ctypes.string_at(address, 3), b"old")
+    equal(libc.mprotect(address, PAGE, mmap.PROT_READ | mmap.PROT_WRITE), 0)
+    ctypes.memmove(address, b"new", 3)
+    os.fsync(fd)
+    assert claims(b + "/k")
+    equal(get(b + "/k"), b"new")
+
+
+def a_running_program_is_replaced_but_not_overwritten(a, b):
+    def run():
+        program = subprocess.Popen(["cat"], executable=a + "/cat",
+                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        until(lambda: claims(b + "/cat") == [("program", name_of(a))])
+        return program
+
+    cat = shutil.which("cat")
+    for replace in (lambda: subprocess.run(["cp", "-f", cat, b + "/cat"], check=True),
+                    lambda: huffctl(0, "put", b + "/cat", "new"),
+                    lambda: huffctl(0, "put", a + "/cat", "new")):
+        shutil.copy(cat, b + "/cat")
+        program, ino = run(), os.stat(b + "/cat").st_ino
+        fails(errno.ETXTBSY, put, b + "/cat", b"new")
+        assert f"{name_of(a)} runs the file".encode() in get(b + "/.error")
+        subprocess.run(["flock", "-n", "-s", b + "/cat", "true"], check=True)
+        replace()
+        assert os.stat(b + "/cat").st_ino != ino
+        equal(program.communicate(b"alive")[0], b"alive")
+    shutil.copy(cat, b + "/cat")
+    run().communicate()
+    put(b + "/cat", b"after its end")
+
+
+def users(a, b):
+    os.mkdir(a + "/own")
+    os.chown(a + "/own", NOBODY, NOBODY)
+    huffctl(0, "put", a + "/own/k", "old", user=NOBODY)
+    reader = os.open(a + "/own/k", os.O_RDONLY)
+    lock(reader, "flock", "shared")
+    huffctl(0, "put", b + "/own/k", "new", user=NOBODY)
+    equal(os.pread(reader, 9, 0), b"new")  # The locked file is still the key.
+    os.close(reader)
+
+    fd, pages = mapped(a + "/own/k")
+    for mount in (a, b):
+        assert "mapped for writing" in huffctl(75, "put", mount + "/own/k", "no", user=NOBODY)
+    close(fd, pages)
+    huffctl(0, "put", b + "/own/k", "yes", user=NOBODY)
+
+    shutil.copy(shutil.which("cat"), a + "/own/cat")
+    os.chown(a + "/own/cat", NOBODY, NOBODY)
+    with subprocess.Popen([a + "/own/cat"], stdin=subprocess.PIPE):
+        until(lambda: b'"program"' in get(b + "/.locks"))
+        huffctl(0, "put", b + "/own/cat", "by root")
+    equal((os.stat(b + "/own/cat").st_uid, get(b + "/own/cat")), (NOBODY, b"by root"))
+
+
+# ---- Mappings that need no claim ---------------------------------------
+
+
+def watched(path):
+    """Returns a writable descriptor and a read-only mapping, as SQLite has them."""
+    fd = opened(path)
+    pages = mmap.mmap(fd, 0, prot=mmap.PROT_READ)
+    pages[0]
+    return fd, pages
+
+
+def a_reading_mapping_follows_changes(a, b):
+    put(a + "/k", b"old")
+    fd, pages = watched(a + "/k")
+    for value in (b"one", b"two"):
+        put(b + "/k", value)
+        until(lambda: pages[:] == value, 20)
+    put(a + "/.txn", b'{"put": [{"path": "k", "value": "new"}]}')
+    lock(fd, "flock", "shared")
+    equal(pages[:], b"new")
+
+
+def a_later_mapping_of_the_same_descriptor_is_claimed(a, b):
+    for name in ("/beside", "/instead"):
+        put(a + name, b"old")
+        fd, pages = watched(a + name)
+        equal(claims(b + name), [])
+        if name == "/instead":
+            pages.close()
+        mmap.mmap(fd, 0)[0]
+        assert claims(b + name)
+
+
+def a_lock_brings_the_new_size(a, b):
+    put(a + "/k", bytes(2 * PAGE))
+    fd, pages = watched(b + "/k")
+    os.ftruncate(fd, 1)
+    pages[0]
+    os.pwrite(opened(a + "/k"), b"x", PAGE)
+    lock(fd, "flock", "shared")
+    equal(pages[PAGE], ord("x"))  # With the old size, this raises SIGBUS.
+
+
+def programs_that_create_the_file_at_once_see_each_other(a, b):
+    fds = [opened(mount + "/created") for mount in (a, b)]
+    for fd in fds:
+        os.ftruncate(fd, 8)
+    fds += [opened(mount + "/created") for mount in (a, b)]
+    users = [(fd, mmap.mmap(fd, 8, prot=mmap.PROT_READ)) for fd in fds]
+    for _ in range(5):
+        for fd, pages in users:
+            lock(fd, "flock", "exclusive")
+            os.pwrite(fd, bytes([pages[0] + 1]), 0)
+            lock(fd, "flock", "unlock")
+    equal(counter(a + "/created"), 20)
+
+
+def a_copy_ignores_the_stat_of_another_program(a, b):
+    for _ in range(10):
+        put(b + "/k", b"old")
+        source, target = os.open(a + "/k", os.O_RDONLY), opened(a + "/copy")
+        start(os.stat, a + "/k")()
+        put(b + "/k", b"a newer value")
+        while os.copy_file_range(source, target, PAGE):
+            pass
+        equal(os.pread(target, PAGE, 0), b"a newer value")
+
+
+# ---- What a mapper keeps -----------------------------------------------
+
+
+def locks_keep_the_pages(a, b):
+    def work():
+        for _ in range(20):
+            add_one(fd, pages, "posix")
+            pages[:]
+
+    put(a + "/kept", bytes(64 * PAGE))
+    fd, pages = mapped(a + "/kept")
+    pages[:]
+    equal(page_reads(a, work), 0)
+
+
+def sqlite_rereads_no_page(a, b):
+    def query():
+        for _ in range(20):
+            equal(db.execute("select sum(length(x)) from t").fetchone()[0], 300000)
+
+    for mode in ("delete", "wal"):
+        db = sqlite3.connect(f"{a}/{mode}.db", isolation_level=None)
+        db.executescript(f"""pragma journal_mode={mode}; pragma mmap_size=10000000;
+            create table t(x); with recursive n(i) as (select 1 union all
+            select i + 1 from n where i < 300) insert into t select randomblob(1000) from n;
+            pragma wal_checkpoint(truncate)""")
+        query()
+        assert f"{a}/{mode}.db\n" in get("/proc/self/maps").decode()
+        equal(page_reads(a, query), 0)
+        db.close()
+
+
+# ---- Reloads and crashes -----------------------------------------------
+
+
+def a_claim_outlasts_a_reload(a, b):
+    put(a + "/k", b"old")
+    fd, pages = mapped(a + "/k")
+    pages[:] = b"new"
+    reload(a)
+    assert claims(b + "/k")
+    close(fd, pages)
+    equal(get(b + "/k"), b"new")
+    until(lambda: not claims(b + "/k"))
+
+
+def counting_goes_on_through_reloads(a, b):
+    def count(path):
+        fd, pages = mapped(path)
+        n = 0
+        while not os.path.exists(DATA + ".enough"):
+            add_one(fd, pages, "flock")
+            pages.flush()
+            n += 1
+        with open(path + ".counts", "a") as file:
+            print(n, file=file)
+
+    put(a + "/busy", bytes(8))
+    counters = [start(count, a + "/busy") for _ in range(3)]
+    try:
+        for _ in range(3):
+            before = counter(b + "/busy")
+            until(lambda: counter(b + "/busy") > before + 10, 20)
+            reload(a)
+    finally:
+        put(DATA + ".enough", b"")
+    for wait in counters:
+        wait()
+    equal(counter(b + "/busy"), sum(map(int, get(b + "/busy.counts").split())))
+
+
+def begin_write_back(a, b, data):
+    """Starts to write back `data`. Returns when a part has arrived."""
+    def publish():
+        _, pages = mapped(a + "/large")
+        pages[:] = data
+        try:
+            pages.flush()
+        except OSError as error:
+            put(DATA + ".failed", errno.errorcode[error.errno].encode())
+
+    put(a + "/large", bytes(len(data)))
+    reader = os.open(b + "/large", os.O_RDONLY)
+    wait = start(publish)
+    until(lambda: os.pread(reader, 16, 0) == data[:16])
+    return wait
+
+
+def a_reload_amid_a_write_back_loses_nothing(a, b):
+    data = os.urandom(LARGE)
+    wait = begin_write_back(a, b, data)
+    reload(a)
+    wait()
+    assert not os.path.exists(DATA + ".failed"), get(DATA + ".failed")
+    assert get(b + "/large") == data
+
+
+def crash(a, b):
+    data = os.urandom(LARGE)
+    wait = begin_write_back(a, b, data)
+    killed = daemon()
+    os.kill(killed, signal.SIGKILL)
+    until(lambda: not os.path.exists(f"/proc/{killed}"))
+    wait()
+    assert os.path.exists(DATA + ".failed") or get(b + "/large") == data
+
+
+# ---- Timeouts and faults -----------------------------------------------
+
+
+def refused(a, b):
+    def says_why(function, *args):
+        fails(errno.ETXTBSY, function, *args)
+        assert why.encode() in get(b + "/.error"), get(b + "/.error")
+
+    def put_says_why(mount):
+        assert why in huffctl(75, "put", mount + "/k", "new")
+
+    why = name_of(a) + " has mapped the file for writing"
+    put(a + "/k", b"old")
+    put(a + "/source", b"new")
+    early = [opened(b + "/k") for _ in range(6)]
+    early_pages = mmap.mmap(early[0], 0)
+    fd, pages = mapped(a + "/k")
+    pages[:] = b"own"
+    pages.flush()
+    revision = os.getxattr(b + "/k", "user.huffleraft.rev").decode()
+    # All wait for the request timeout, so they run side by side.
+    refused = [start(says_why, *call) for call in (
+        (opened, b + "/k"),
+        (put, b + "/k", b"new"),
+        (os.pwrite, early[1], b"new", 0),
+        (os.ftruncate, early[1], 1),
+        (os.truncate, b + "/k", 1),
+        (os.posix_fallocate, early[1], 0, PAGE),
+        (os.copy_file_range, os.open(b + "/source", os.O_RDONLY), early[2], 3),
+        (os.setxattr, b + "/k", "user.huffleraft.if_rev." + revision, b"new"),
+        (lock, early[3], "flock", "shared", False),
+        (lock, early[4], "flock", "shared"),
+        (lock, early[5], "posix", "shared"),
+    )] + [start(put_says_why, mount) for mount in (a, b)]
+    start(early_pages.__setitem__, 0, 1)(signal.SIGBUS)
+    for wait in refused:
+        wait()
+    equal(getlk(early[0], "exclusive")[0], fcntl.F_UNLCK)
+    pages[0] = ord("O")
+    os.chmod(b + "/k", 0o600)
+    pages.flush()
+    equal(get(b + "/k"), b"Own")
+    close(fd, pages)
+    os.pwrite(early[1], b"new", 0)
+    equal(get(a + "/k"), b"new")
+
+
+def pause(a, b, meanwhile):
+    """Pauses A's node until its session has expired, and calls the function."""
+    put(a + "/session", b"")
+    os.setxattr(a + "/session", "user.huffleraft.ephemeral", b"1")
+    os.kill(daemon(), signal.SIGSTOP)
+    try:
+        until(lambda: not os.path.exists(b + "/session"))
+        return meanwhile()
+    finally:
+        os.kill(daemon(), signal.SIGCONT)
+
+
+def alone(a, b):
+    """The kernel queues a write-back and a write while the session expires."""
+    def meanwhile():
+        equal(claims(b + "/alone"), [])
+        os.chmod(b + "/alone", 0o600)
+        calls = [threading.Thread(target=os.fsync, args=(fd,)),
+                 threading.Thread(target=os.pwrite, args=(fd, b"end", 2 * LARGE))]
+        for call in calls:
+            call.start()
+        return calls
+
+    put(a + "/alone", b"old")
+    put(a + "/idle", b"old")
+    os.truncate(a + "/alone", 2 * LARGE + 3)
+    fd, pages = mapped(a + "/alone")
+    _, idle = mapped(a + "/idle")
+    os.pwrite(fd, b"own", 3)
+    pages[:3] = b"new"
+    for call in pause(a, b, meanwhile):
+        call.join()
+    pages[LARGE] = 1
+    pages.flush()
+    value = get(b + "/alone")
+    equal((value[:6], value[LARGE], value[-3:]), (b"newown", 1, b"end"))
+    until(lambda: claims(b + "/idle"))
+    equal(idle[:], b"old")
+
+
+def overtaken(a, b):
+    def meanwhile():
+        put(b + "/changed", b"far")
+        return mapped(b + "/taken")
+
+    def spin(pages):
+        while True:
+            pages[0]
+            time.sleep(0.01)
+
+    put(a + "/changed", b"old")
+    put(a + "/taken", b"old")
+    changed, taken = mapped(a + "/changed"), mapped(a + "/taken")
+    changed[1][:] = b"own"
+    other = pause(a, b, meanwhile)
+    fails(errno.ESTALE, changed[1].flush)
+    for _, pages in (changed, taken):
+        start(spin, pages)(signal.SIGBUS)
+    assert b"end the programs" in get(a + "/.error")
+    equal(get(a + "/changed"), b"far")
+    put(b + "/changed", b"new")
+    for user in (changed, taken, other):
+        close(*user)
+    until(lambda: not claims(a + "/taken"))
+    equal((mapped(a + "/changed")[1][:], mapped(a + "/taken")[1][:]), (b"new", b"old"))
+
+
+def outage(a, b):
+    """Needs without-quorum read-only, and the other nodes' data beside DATA."""
+    others = [int(get(f"{os.path.dirname(DATA)}/d{n}/LOCK")) for n in (1, 2)]
+    put(a + "/unread", b"old")
+    shutil.copy(shutil.which("true"), a + "/true")
+    pages = mmap.mmap(opened(a + "/unread"), 0)
+    for pid in others:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        equal(pages[:], b"old")
+        subprocess.run([a + "/true"], check=True)
+        pages[:] = b"new"
+    finally:
+        for pid in others:
+            os.kill(pid, signal.SIGCONT)
+    until(lambda: b'"mapping"' in get(b + "/.locks"))
+    pages.flush()
+    equal(get(b + "/unread"), b"new")
+
+
+if __name__ == "__main__":
+    case, A, B, DATA = sys.argv[1:]
+    globals()[case](A, B)

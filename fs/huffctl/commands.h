@@ -121,6 +121,11 @@ int deploy_add(const struct arguments *args);
 int deploy_remove(const struct arguments *args);
 int deploy_run(const struct arguments *args);
 int deploy_status(const struct arguments *args);
+/*
+ * For join: names the deployments of former members that this machine lacks.
+ * With `replaces`, an unreachable member counts as a former one.
+ */
+void deploy_name_lost(const char *mount, bool replaces);
 
 /* In lock/. */
 int lock_run(const struct arguments *args);

@@ -16,9 +16,10 @@
  * STAGING (stage.c)
  *
  * 1. Only this step reads the source, at one revision that a quorum confirms.
- *    A source that is missing, empty or not that of the base is an error.
- *    So is one that lacks files of the base, and is still losing or regaining
- *    them: half of an rm -rf would otherwise stay deployed.
+ *    A missing source is an error. So is one that lacks files of the base, and
+ *    is still losing or regaining them: half of an rm -rf would otherwise stay
+ *    deployed. Only a reset accepts a source that has been emptied, or is not
+ *    that of the base.
  * 2. A path is due for an update if the source differs there from both the base
  *    and the directory. Local changes therefore stay. A reset, which is what
  *    deploy add does, compares only with the directory.
@@ -37,6 +38,7 @@
  *    It can be repeated, and every attempt begins by finishing it.
  * 7. Right before a file is replaced or removed, its contents are compared with
  *    the base. If they differ, the file goes to `saved`, which is never pruned.
+ *    So does a file from another cluster or source, which no history may have.
  * 8. Other accounts may change the directory, the candidate and saved copies,
  *    so "Other accounts' directories" in architecture.md applies to all three.
  *    Only root can change the path to the directory's parent (place.c).
@@ -165,13 +167,19 @@ struct list place_scan(const struct deployment *d);
 
 /* ---- stage.c ---- */
 
-/* Lists the source below `root`, the descriptor of a whole tree. */
+/* The stamp of a base's item that came from another cluster or source. */
+enum { STAMP_FOREIGN = 0 };
+
+/*
+ * Lists the source below `root`, the descriptor of a whole tree. The listing of
+ * a missing source is empty.
+ */
 struct list stage_list_source(const struct path *source, int root);
 
 /* Returns the descriptor of a tree in .rev, or a negative errno. */
 int stage_open_revision(const char *mount, uint64_t revision);
 
-/* Returns the base, or an empty listing if its cluster or source differs. */
+/* Returns the base, with STAMP_FOREIGN if its cluster or source differs. */
 struct list stage_load_base(const struct list *staged);
 
 /* Returns the item's path below the work directory, in a static buffer. */

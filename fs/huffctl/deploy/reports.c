@@ -89,6 +89,12 @@ static void format_own_path(const struct deployment *d,
 		       XXH3_64bits(d->directory, strlen(d->directory)), suffix);
 }
 
+static bool has_suffix(const struct item *it, const char *suffix)
+{
+	return it->path[1] == '/' &&
+	       strcmp(strchrnul(it->path + 1, '.'), suffix) == 0;
+}
+
 /* Returns the current member that a file belongs to, or NULL. */
 static const struct report_member *
 owner_of(const struct item *it, const struct report *node, const char *suffix)
@@ -97,8 +103,7 @@ owner_of(const struct item *it, const struct report *node, const char *suffix)
 	char id[REPORT_WORD_MAX];
 
 	if (sscanf(it->path, "./%16[0-9a-f]", id) != 1 ||
-	    strcmp(strchrnul(it->path + 1, '.'), suffix) != 0 ||
-	    report_find(node, id, &member) != 0) {
+	    !has_suffix(it, suffix) || report_find(node, id, &member) != 0) {
 		return NULL;
 	}
 	return member;
@@ -288,7 +293,7 @@ void reports_read(void *reports)
 	LIST_EACH (it, &files) {
 		const struct report_member *member = owner_of(it, &r->node, "");
 
-		if (member == NULL) {
+		if (member == NULL && !(r->has_former && has_suffix(it, ""))) {
 			continue;
 		}
 		step_must_errno(r->n == REPORTS_ROWS_MAX ? -E2BIG : 0, "list",

@@ -20,8 +20,8 @@
 enum { REPORTS_ROWS_MAX = 1024 };
 
 struct reports_row {
-	const struct report_member *member;
-	char directory[PATH_MAX]; /* Safe for a terminal. */
+	const struct report_member *member; /* NULL for a former member. */
+	char directory[PATH_MAX];           /* Safe for a terminal. */
 	struct path source;
 	bool has_report;
 	struct outcome outcome;
@@ -29,6 +29,7 @@ struct reports_row {
 
 struct reports {
 	const char *mount;
+	bool has_former; /* Also read the rows of former members. */
 	struct report node;
 	size_t n;
 	struct reports_row rows[REPORTS_ROWS_MAX];
@@ -53,5 +54,5 @@ void reports_check_edits(void *deployment);
 /* Returns the lock's path below the mount, in a static buffer. */
 const char *reports_lock_path(const struct deployment *d);
 
-/* A step that reads the rows of the current members from reports->mount. */
+/* A step that reads the members' rows from reports->mount. */
 void reports_read(void *reports);

@@ -69,7 +69,7 @@ static void keep(const struct item *it, int root)
 
 void rollback_prepare(const struct deployment *d, const struct list *staged)
 {
-	const struct list base = stage_load_base(staged);
+	struct list base = stage_load_base(staged);
 	const struct list local = place_scan(d);
 	struct list before = {0};
 
@@ -90,9 +90,13 @@ void rollback_prepare(const struct deployment *d, const struct list *staged)
 	 */
 	if (local.n == 0) {
 		list_append(&before, (struct item){.mode = S_IFDIR}, ".");
-	} else if (base.n > 0) {
+	} else if (base.origin == staged->origin) {
 		step_must_syscall(link(WORK_BASE, KEPT_BASE), "write to",
 				  d->work);
+	} else if (base.n > 0) {
+		/* After a rollback, a corrected edit needs no second reset. */
+		base.origin = staged->origin;
+		list_save(&base, KEPT_BASE);
 	}
 	step_must_syscall(link(WORK_STAGED_LIST, KEPT_STAGED), "write to",
 			  d->work);

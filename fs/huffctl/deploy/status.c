@@ -1,4 +1,7 @@
-/* The command deploy status. It judges reports by rule 13 in deployment.h. */
+/*
+ * The command deploy status, and what doctor and join say about deployments.
+ * Reports are judged by rule 13 in deployment.h.
+ */
 #include "fs/huffctl/deploy/status.h"
 
 #include <errno.h>
@@ -43,8 +46,8 @@ static void digest_source(void *survey)
 
 /*
  * Returns whether the row's report is about the current source, and caches the
- * source's digest. A source that cannot be listed has the digest 0, both here
- * and in a report.
+ * source's digest. A source that is missing or cannot be listed has the digest
+ * 0, both here and in a report.
  */
 static bool check_up_to_date(struct survey *s, const struct reports_row *row)
 {
@@ -342,4 +345,58 @@ bool deploy_diagnose(const char *mount, const struct report *node,
 	}
 	json_decref(s->digests);
 	return s->reports.n > 0;
+}
+
+static int compare_places(const void *left, const void *right)
+{
+	const struct reports_row *a = left;
+	const struct reports_row *b = right;
+	const int order = strcmp(a->directory, b->directory);
+
+	return order != 0 ? order
+			  : strcmp(a->source.relative, b->source.relative);
+}
+
+/* Returns whether the row may be that of the machine which this one replaces.
+ */
+static bool may_be_lost(const struct reports_row *row, bool replaces)
+{
+	return (row->member == NULL || (replaces && !row->member->online)) &&
+	       row->source.relative[0] != '\0' &&
+	       deploy_unit_name(row->directory) != NULL &&
+	       !deploy_unit_exists(row->directory);
+}
+
+void deploy_name_lost(const char *mount, bool replaces)
+{
+	struct reports *r = step_share(sizeof(*r));
+	const struct reports_row *last = NULL;
+	struct err err;
+
+	r->mount = mount;
+	r->has_former = true;
+	if (step_run(reports_read, r, mount, &err) != 0) {
+		output_note("Cannot list the deployments of former members: %s",
+			    err.text);
+		return;
+	}
+	qsort(r->rows, r->n, sizeof(r->rows[0]), compare_places);
+	for (struct reports_row *row = r->rows; row < r->rows + r->n; row++) {
+		char source[PATH_MAX];
+
+		if (!may_be_lost(row, replaces) ||
+		    (last != NULL && compare_places(last, row) == 0)) {
+			continue;
+		}
+		if (last == NULL) {
+			output_note(
+				"A former member had deployments that this machine lacks.");
+			output_note(
+				"  To take its place, repeat huffctl deploy add with the original options for:");
+		}
+		(void)text_escape(source, sizeof(source), row->source.relative,
+				  strlen(row->source.relative), TEXT_MESSAGE);
+		output_note("    %s/%s %s", mount, source, row->directory);
+		last = row;
+	}
 }

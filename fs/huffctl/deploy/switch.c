@@ -39,7 +39,7 @@ static int make_saved_parent(const struct switching *s, const char *path)
 }
 
 /*
- * Removes a file, or moves it to s->saved if it differs from the base. With
+ * Removes a file, or moves it to s->saved if this may be its only copy. With
  * `keeps_name`, the file also stays in place, for a rename to replace it.
  */
 static void save_if_local(const struct switching *s, const char *path,
@@ -48,7 +48,8 @@ static void save_if_local(const struct switching *s, const char *path,
 	const struct item *old = list_find(&s->base, path);
 	int to;
 
-	if (old != NULL && !S_ISDIR(old->mode) && item_is_at(old, s->root)) {
+	if (old != NULL && old->stamp != STAMP_FOREIGN && !S_ISDIR(old->mode) &&
+	    item_is_at(old, s->root)) {
 		if (!keeps_name) {
 			step_must_syscall(unlinkat(parent, name, 0), "remove",
 					  path);

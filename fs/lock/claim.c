@@ -332,7 +332,7 @@ static void release_if_idle(struct claims *claims, struct claim *claim)
 	}
 	if (claim->key.type == LOCK_TYPE_SHARED
 		    ? files_have_handle(cache->files, claim->key.ino, true)
-		    : page_cache_has_writer(cache, claim->key.ino)) {
+		    : page_cache_use(cache, claim->key.ino).has_writer) {
 		tell_page_cache(claims, claim); /* The handle may be new. */
 	} else {
 		unlock(claims, claim);

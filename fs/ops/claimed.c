@@ -229,10 +229,27 @@ static void propose(struct request *r, int status)
 	}
 }
 
+/*
+ * Records a mapping that has caused no page READ of its own. If its page may
+ * predate another node's change, the write-back must not erase that.
+ */
+static void note_write_back(struct request *r)
+{
+	struct fs *fs = fs_of(r);
+	struct inode inode;
+	const bool is_current =
+		store_getattr(fs->store, NULL, r->proposal.command.ino,
+			      &inode) == 0 &&
+		!page_cache_use(&fs->page_cache, r->ino).has_old_pages;
+
+	claims_note_mapping(&fs->claims, r, is_current ? inode.written : 0);
+}
+
 void claimed_propose(struct request *r, request_step step)
 {
-	if ((r->proposal.command.flags & COMMAND_NO_EXTEND) != 0) {
-		claims_note_mapping(&fs_of(r)->claims, r, UINT64_MAX);
+	if ((r->proposal.command.flags & COMMAND_NO_EXTEND) != 0 &&
+	    !claims_is_mapped(&fs_of(r)->claims, r->ino)) {
+		note_write_back(r);
 	}
 	r->claim.step = step;
 	propose(r, 0);

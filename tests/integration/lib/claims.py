@@ -246,6 +246,38 @@ def a_write_back_claims_a_mapping_that_became_writable(a, b):
     equal(get(b + "/k"), b"new")
 
 
+def a_store_without_a_claim_erases_no_remote_write(a, b):
+    def store():
+        fd = opened(a + "/k")
+        pages = mmap.mmap(fd, 0)
+        reader = mmap.mmap(os.open(a + "/k", os.O_RDONLY), 0, prot=mmap.PROT_READ)
+        reader[0]  # The store below then causes no request.
+        pages[:1] = b"N"
+        equal(claims(b + "/k"), [])
+        os.pwrite(opened(b + "/k"), b"X", 2)
+        fails(errno.ESTALE, pages.flush)
+        equal(get(b + "/k"), b"olX")
+        os._exit(0)
+
+    put(a + "/k", b"old")
+    start(store)()
+
+
+def a_store_without_a_claim_follows_local_and_earlier_writes(a, b):
+    put(a + "/k", b"old")
+    fd = opened(a + "/k")
+    os.pwrite(opened(b + "/k"), b"X", 2)
+    lock(fd, "flock", "shared")
+    pages = mmap.mmap(fd, 0)
+    reader = mmap.mmap(os.open(a + "/k", os.O_RDONLY), 0, prot=mmap.PROT_READ)
+    os.pwrite(fd, b"Y", 1)
+    reader[0]
+    pages[:1] = b"N"
+    equal(claims(b + "/k"), [])
+    pages.flush()
+    equal(get(b + "/k"), b"NYX")
+
+
 def a_running_program_is_replaced_but_not_overwritten(a, b):
     def run():
         program = subprocess.Popen(["cat"], executable=a + "/cat",

@@ -35,6 +35,13 @@ pid_t caller_pid(pid_t tid)
 	return pid;
 }
 
+pid_t caller_pid_or_tid(pid_t tid)
+{
+	const pid_t pid = caller_pid(tid);
+
+	return pid != 0 ? pid : tid;
+}
+
 /* Appends the ancestors of the first process in the list. */
 static void ancestry_job(void *data, const atomic_bool *expired)
 {

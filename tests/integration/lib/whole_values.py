@@ -11,9 +11,11 @@ import fcntl
 import os
 import subprocess
 import sys
+import threading
 import time
 
 CASE, KEY, OTHER_KEY = sys.argv[1:]
+ACTORS_MAX = 64  # As in fs/file/handle.h.
 
 
 def echo(value, path=OTHER_KEY, redirection=">"):
@@ -62,17 +64,60 @@ def a_read_sees_an_append():
     read_by_size((b"80", b"80"), lambda: echo("80", redirection=">>"))
 
 
-def a_read_sees_an_overwrite_by_its_own_process():
-    def overwrite():
-        with open(KEY, "w") as file:
-            file.write("9090")
+def overwrite():
+    with open(KEY, "w") as file:
+        file.write("9090")
 
+
+def a_read_sees_an_overwrite_by_its_own_process():
     read_by_size((b"90", b"90"), overwrite)
 
 
 def a_read_sees_what_preceded_its_lock_on_another_file():
     with open(KEY + ".lock", "w") as lock:
         read_by_size((b"90", b"90"), lambda: (echo("9090"), fcntl.flock(lock, fcntl.LOCK_EX)))
+
+
+def in_ended_thread(action):
+    thread = threading.Thread(target=action)
+    thread.start()
+    thread.join()
+    while os.path.exists(f"/proc/self/task/{thread.native_id}"):
+        time.sleep(0.001)
+
+
+def a_read_sees_an_overwrite_by_a_thread_that_has_ended():
+    read_by_size((b"90", b"90"), lambda: in_ended_thread(overwrite))
+
+
+def a_read_sees_what_preceded_the_lock_of_a_thread_that_has_ended():
+    with open(KEY + ".lock", "w") as lock:
+        read_by_size((b"90", b"90"),
+                     lambda: (echo("9090"), in_ended_thread(lambda: fcntl.flock(lock, fcntl.LOCK_EX))))
+
+
+def beside_stranger(expected, change):
+    """After the change, a process locks another file. It shares our slot in the daemon."""
+    orders, answers = os.pipe(), os.pipe()
+    echo("", KEY + ".other")
+    while (pid := os.fork()) != 0 and (pid - os.getpid()) % ACTORS_MAX != 0:
+        os.waitpid(pid, 0)
+    if pid == 0:
+        os.close(orders[1])
+        while (os.getpid() - os.getppid()) % ACTORS_MAX == 0 and os.read(orders[0], 1):
+            with open(KEY + ".other") as lock:
+                fcntl.flock(lock, fcntl.LOCK_SH)
+            os.write(answers[1], b".")
+        os._exit(0)
+    read_by_size(expected, lambda: (change(), os.write(orders[1], b"."), os.read(answers[0], 1)))
+
+
+def the_lock_of_another_process_hides_no_own_write():
+    beside_stranger((b"90", b"90"), overwrite)
+
+
+def the_lock_of_another_process_does_not_cut_the_value():
+    beside_stranger((b"80", b""), lambda: echo("9090"))
 
 
 def the_stat_of_another_process_makes_no_read_old():

@@ -382,7 +382,8 @@ TEST(reading_a_remote_file_needs_permission, FUSE_FAKE)
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(modes); i++) {
-		struct fuse_file_info fi = create_as(f, 5, O_RDWR, 0666);
+		struct fuse_file_info fi =
+			create_as(f, 5, O_RDWR | O_APPEND, 0666);
 		bool may_write = modes[i] == 0622;
 
 		(void)create_remotely(f, modes[i]);

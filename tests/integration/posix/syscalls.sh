@@ -28,6 +28,8 @@ case_passed() {
 }
 
 must "the nodes start" start_cluster 2 --max-value-bytes 4M
+IS_INSPECTABLE=$(! is_inspectable || echo yes)
+export IS_INSPECTABLE
 names=$(sed -n 's/^def test_\([a-z0-9_]*\)(a, b).*/\1/p' "$CASES")
 check "there are cases" test -n "$names"
 touch "$WORK/probe"

@@ -18,6 +18,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "fs/inotify/mount_copy.h"
 #include "store/base/check.h"
 
 enum field {
@@ -26,6 +27,7 @@ enum field {
 	FIELD_TARGET,
 	FIELD_TARGET_TYPE,
 	FIELD_TYPE,
+	FIELD_NEEDS_MOUNT,
 	FIELD_MOUNTPOINT_LEN,
 	FIELD_PATH_LEN,
 	FIELDS,
@@ -39,11 +41,11 @@ int calls_make(struct helper *helper, const char *mountpoint, dev_t device,
 	char *request;
 	int rv;
 
-	CHECK(asprintf(&request, "%d %ju %" PRIu64 " %u %u %zu %zu %s %s %s",
+	CHECK(asprintf(&request, "%d %ju %" PRIu64 " %u %u %d %zu %zu %s %s %s",
 		       call->action, (uintmax_t)device, call->target,
-		       call->target_type, call->type, strlen(mountpoint),
-		       strlen(call->path), mountpoint, call->path,
-		       call->name) > 0);
+		       call->target_type, call->type, call->needs_mount,
+		       strlen(mountpoint), strlen(call->path), mountpoint,
+		       call->path, call->name) > 0);
 	rv = helper_call(helper, request);
 	free(request);
 	return rv < 0 ? -EPIPE : -rv; /* The helper's errors are positive. */
@@ -171,10 +173,12 @@ static int act(int fd, int scratch_fd, const struct call *call)
 	}
 }
 
-/* Makes one call. Keeps nothing open afterwards, so the mount is not busy. */
-static int run(const char *mountpoint, dev_t device, const struct call *call)
+/*
+ * Makes one call below `root_fd`, and closes that. Errors: -ENODEV if it is not
+ * the root of this daemon's mount.
+ */
+static int run_below(int root_fd, dev_t device, const struct call *call)
 {
-	int root_fd = open(mountpoint, O_PATH | O_DIRECTORY | O_NOFOLLOW);
 	int scratch_fd = root_fd < 0 ? -1 : open_scratch(root_fd, device);
 	int fd = -ENODEV;
 	int rv;
@@ -187,6 +191,24 @@ static int run(const char *mountpoint, dev_t device, const struct call *call)
 	close_if_open(fd);
 	close_if_open(scratch_fd);
 	close_if_open(root_fd);
+	return rv;
+}
+
+/* Prefers a copy of the mount, so that the mount itself is not busy. */
+static int run(const char *mountpoint, dev_t device, const struct call *call)
+{
+	int rv = -ENODEV;
+
+	if (!call->needs_mount) {
+		rv = run_below(mount_copy_open(mountpoint), device, call);
+	}
+	/* There is no copy, or it is that of a mount that has covered ours. */
+	if (rv == -ENODEV) {
+		rv = run_below(
+			open(mountpoint, O_PATH | O_DIRECTORY | O_NOFOLLOW),
+			device, call);
+	}
+	mount_copy_done();
 	return rv;
 }
 
@@ -215,6 +237,7 @@ static int serve(char *request)
 			    .path = path,
 			    .name = name,
 			    .type = (uint32_t)fields[FIELD_TYPE],
+			    .needs_mount = fields[FIELD_NEEDS_MOUNT] != 0,
 		    });
 }
 

@@ -46,6 +46,8 @@ struct call {
 
 	const char *name; /* For a call on a name; else empty. */
 	bool insists;     /* See known_hide(). */
+	/* A fanotify mark may exist, and would miss a call on a copy. */
+	bool needs_mount;
 
 	/* The inode that has changed, and when. */
 	uint32_t type;

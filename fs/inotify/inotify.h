@@ -1,6 +1,6 @@
 /*
  * Raises inotify events for changes that did not pass through this mount's
- * kernel (-o inotify).
+ * kernel.
  *
  * FUSE has no notification for that. A helper process therefore repeats each
  * change with system calls on the mount, and the daemon answers them without
@@ -8,7 +8,7 @@
  *
  *   inotify.c  reads the node's events in batches, and merges repeated ones
  *   replay.c   chooses the calls for each change
- *   calls.c    makes them, in the helper process
+ *   calls.c    makes them, in the helper process (see also mount_copy.h)
  *   answer.c   answers their FUSE requests
  *   known.c    tracks which of the kernel's inodes and names are in use
  *
@@ -35,7 +35,7 @@
  * local program has used a file, its removal or renaming is repeated even
  * without a watch.
  *
- * `inotify` is NULL without the option, and every function accepts that.
+ * `inotify` is NULL if the option is off, and every function accepts that.
  *
  * Thread: any, unless a prototype says otherwise.
  */

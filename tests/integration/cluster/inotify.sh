@@ -147,8 +147,8 @@ check "it stays readable" is 1 limit cat "/proc/$$/fd/5"
 exec 5<&-
 
 check "a file to rename is created" raises 'echo 2 >file' ""
-check "a mount on its new name is not dropped" raises_late 'mv file e/m' \
-	'limit mount --bind "$WORK/list" "$M2/e/m"' ""
+must "its new name gets a mount" before_replay 'mv file e/m' 'limit mount --bind "$WORK/list" "$M2/e/m"'
+check "a mount on its new name is not dropped" lacks "MOVED|CREATE|DELETE" take_events
 check "that mount stays" limit umount "$M2/e/m"
 check "a renamed file that stays open is reported as moved away and written" raises_late 'mv e/m e/n' \
 	'exec 5<"$M2/e/n"' "MOVED_FROM e/m;$(written e/n)"
@@ -163,12 +163,15 @@ kill -KILL "$(inotify_helper)"
 check "a killed helper loses no event" raises 'mkdir e/z' "CREATE,ISDIR e/z"
 check "no event was lost" not has_logged " warning inotify-lost " 2
 
+check "an idle helper keeps no copy of the mount" poll is "0 1 2" sh -c 'ls "$0" | xargs' "/proc/$(inotify_helper)/fd"
 check "a tmpfs covers the mount" limit mount -t tmpfs tmpfs "$M2"
 check "it has the same directory" limit mkdir "$M2/e"
 check "node 1 creates a file" limit touch "$M1/e/hidden"
 check "node 2 reports the loss" poll has_logged " warning inotify-lost " 2
 check "the helper created nothing in the tmpfs" is "" limit ls -A "$M2/e"
 check "the mount is uncovered" poll limit umount "$M2"
+must "the events from under the cover are discarded" take_events
+check "events return when the mount is uncovered" raises 'mkdir e/back' "CREATE,ISDIR e/back"
 
 end_watcher
 check "the nodes stop" stop_cluster

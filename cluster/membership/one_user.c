@@ -79,11 +79,19 @@ int one_user_check(const char *data_dir, struct err *err)
 		const char *address = known.members[i].address;
 		struct sockaddr_storage at;
 		uid_t uid;
+		int rv;
 
 		if (listen_address_resolve(address, &at, NULL) != 0) {
 			continue;
 		}
-		if (tcp_find_owner(&at, NULL, &uid) != 0) {
+		rv = tcp_find_owner(&at, NULL, &uid);
+		if (rv == -EOVERFLOW) {
+			return FAIL_WITH(
+				-EKEYREJECTED, err, ERR_EXIT_USAGE,
+				"this user namespace cannot tell the user of member %.200s from other accounts; " REMEDY,
+				address);
+		}
+		if (rv != 0) {
 			if (address_resolved_is_loopback((void *)&at)) {
 				continue;
 			}

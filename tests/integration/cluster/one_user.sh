@@ -72,6 +72,43 @@ check "that reload is refused while the saved list lags" refuses_reload "differe
 echo "insecure = true" >"$WORK/conf"
 check "the reload works with the remedy" ctl_on 1 reload
 
+# ---- User namespaces, which show every other account as 65534
+
+# in_namespace ACCOUNT ID I [OPTION...]: starts the account's witness I, as that ID of a user namespace.
+in_namespace() {
+	account=$1 inner=$2
+	select_node "$3"
+	name=n$3
+	shift 3
+	install -d -o "$account" -m 700 "$DATA"
+	# shellcheck disable=SC2086 # A list of words.
+	setpriv --reuid "$account" --regid "$account" --clear-groups unshare --map-user="$inner" \
+		"$HUFFLERAFT" -f --witness --name "$name" --data-dir "$DATA" --listen "$ADDRESS" --keep-mount \
+		--config "$WORK/conf" $NODE_OPTIONS "$@" >>"$NODE_LOG" 2>&1 &
+	echo "$!" >"$WORK/$name.pid"
+	track_pid "$!"
+}
+
+# meet ID ACCOUNT SETTING: a node of that account calls one of account 1001. Both run as that ID.
+meet() {
+	stop_any_nodes && rm -rf "$WORK"/d? && clear_logs "$WORK"/n?.log && echo "$3" >"$WORK/conf" &&
+		in_namespace 1001 "$1" 1 --bootstrap && in_namespace "$2" "$1" 2 --join "$(address_of 1)" &&
+		poll has_logged 'member-operation.*done\|runs as another user' 1 2
+}
+
+if as_nobody unshare --user true 2>/dev/null; then
+	must "two accounts' nodes meet as 65534" meet 65534 1002 ""
+	check "a node that runs as 65534 in a user namespace refuses another account" not has_logged member-operation 1
+	must "one account's nodes meet as 1000" meet 1000 1001 ""
+	check "nodes of one account connect as any other ID" has_logged 'member-operation.*done' 1
+	must "one account's nodes meet as 65534, with insecure" meet 65534 1001 "insecure = true"
+	: >"$WORK/conf"
+	check "a reload that would cut off a member that runs as 65534 is refused" \
+		fails_with "not reloaded: .*user namespace.*insecure" ctl reload "$(pid_of 1)"
+else
+	skip "a node that runs as 65534 in a user namespace refuses another account" "no user namespaces"
+fi
+
 PREFIX="python3 $(dirname "$0")/../lib/without_netlink.py"
 must "a node starts without netlink" start_anew 1 ""
 check "a single node reloads without netlink" ctl_on 1 reload

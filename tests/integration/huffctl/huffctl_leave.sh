@@ -47,6 +47,7 @@ check "a file is written" in_shell sh 'echo one >"$1/key"' "$M1"
 check "node 3 is lost" eval 'stop_daemon "$WORK/n3/node.data" && rm -r "$WORK/n3"'
 check "node 1 notices" poll sees 1 2 3
 check "node 1 cannot leave while the quorum needs it" poll stays 1 1 "would lose their quorum"
+check "join without --replace names that option" exits_with 1 "use huffctl join --replace" join_node 3
 must "a new node takes its place" join_node 3 --replace
 check "the replacement has the file" holds "$(mount_of 3)/key" one
 check "its daemon would replace nobody again" \

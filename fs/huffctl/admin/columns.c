@@ -6,8 +6,6 @@
 
 #include "store/base/check.h"
 
-enum { LINE_WIDTH = 80 };
-
 struct layout {
 	size_t n;
 	int widths[COLUMNS_MAX]; /* 0 for a column that goes below its row. */
@@ -35,7 +33,7 @@ static int find_break(const char *text, int room)
 
 void columns_wrap(const struct page *page, int indent, const char *text)
 {
-	const int room = LINE_WIDTH - indent;
+	const int room = COLUMNS_LINE_WIDTH - indent;
 	FILE *f = page->f;
 
 	while (page->must_fit && strlen(text) > (size_t)room) {
@@ -78,7 +76,7 @@ static struct layout measure(const struct column *columns, const json_t *rows)
 		layout.widths[layout.n++] = (int)width;
 		total += width;
 	}
-	layout.gap = total + 2 * (layout.n - 1) <= LINE_WIDTH ? 2 : 1;
+	layout.gap = total + 2 * (layout.n - 1) <= COLUMNS_LINE_WIDTH ? 2 : 1;
 	return layout;
 }
 
@@ -86,7 +84,7 @@ static struct layout measure(const struct column *columns, const json_t *rows)
 static void fit(struct layout *layout, const struct column *columns)
 {
 	size_t by_rank[COLUMNS_MAX] = {0};
-	int room = LINE_WIDTH + layout->gap;
+	int room = COLUMNS_LINE_WIDTH + layout->gap;
 
 	for (size_t c = 0; c < layout->n; c++) {
 		by_rank[columns[c].rank] = c;

@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-enum { COLUMNS_MAX = 8 };
+enum { COLUMNS_MAX = 8, COLUMNS_LINE_WIDTH = 80 };
 
 struct page {
 	FILE *f;

@@ -15,9 +15,9 @@ const char *author_node(const struct report *report, const char *node);
 const char *author_user(const struct report *report, const char *node,
 			int64_t uid);
 
-/* Prints the columns of the time, the node and the user. */
-void author_print(const struct report *report, int64_t time_ns,
-		  const char *node, int64_t uid);
+/* Prints the columns of the time, the node and the user. Returns the width. */
+int author_print(const struct report *report, int64_t time_ns, const char *node,
+		 int64_t uid);
 
 /* Returns those three columns as a new object. Owns: the caller releases it. */
 json_t *author_json(const struct report *report, int64_t time_ns,

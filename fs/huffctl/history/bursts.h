@@ -75,6 +75,6 @@ int bursts_next(struct bursts *bursts, const struct burst **out);
 
 void bursts_close(struct bursts *bursts);
 
-/* Both print a burst as one line. */
+/* Both print a burst as one line. On a terminal, the first wraps it. */
 void burst_print(const struct report *report, const struct burst *burst);
 void burst_print_json(const struct report *report, const struct burst *burst);

@@ -6,7 +6,9 @@
 #include <pwd.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
+#include "fs/huffctl/admin/columns.h"
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/history/author.h"
 #include "fs/huffctl/history/log.h"
@@ -14,6 +16,8 @@
 #include "fs/huffctl/plan/advice.h"
 #include "fs/huffctl/undo/restore.h"
 #include "fs/huffctl/undo/undo_i.h"
+#include "store/base/check.h"
+#include "store/base/text.h"
 
 enum { BURSTS_SHOWN = 5 };
 
@@ -120,22 +124,63 @@ static void parse_node(struct undo_request *r, const struct report *report,
 
 /* ---- Without a range -------------------------------------------------- */
 
+/*
+ * Prints a command, after a `label` that is empty or makes it a comment. On a
+ * terminal, a long line breaks after the label, or else after `head` bytes.
+ */
+static void print_command(const char *label, const char *command, int head)
+{
+	const size_t room = isatty(STDOUT_FILENO)
+				    ? COLUMNS_LINE_WIDTH - strlen("    ")
+				    : SIZE_MAX;
+
+	if (strlen(label) + strlen(command) <= room) {
+		(void)printf("    %s%s\n", label, command);
+	} else if (label[0] != '\0') {
+		(void)printf("    %s\n    # %s\n", label, command);
+	} else {
+		(void)printf("    %.*s \\\n       %s\n", head, command,
+			     command + head);
+	}
+}
+
 static void print_undo(const struct arguments *args,
 		       const struct report *report, const struct burst *b,
 		       const char *label, bool only_removals)
 {
-	(void)printf("    %shuffctl undo ", label);
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
+	int head;
+
+	(void)fputs("huffctl undo ", f);
 	/*
 	 * Never suggest a path above PATH: the listing says nothing of other
 	 * changes there.
 	 */
-	advice_print_path(stdout, args->mount,
+	advice_print_path(f, args->mount,
 			  path_is_within(b->path, args->path) ? b->path
 							      : args->path);
-	advice_print_range(stdout, b->first, b->last,
+	head = (int)ftell(f);
+	advice_print_range(f, b->first, b->last,
 			   author_user(report, b->node, b->uid),
 			   author_node(report, b->node));
-	(void)puts(only_removals ? " --removed" : "");
+	(void)fputs(only_removals ? " --removed" : "", f);
+	CHECK(text_close(&stream) != NULL);
+	print_command(label, stream.text, head);
+	free(stream.text);
+}
+
+static void print_see(const struct arguments *args, const struct burst *b,
+		      const char *label, const char *verb)
+{
+	struct text_stream stream;
+	FILE *f = text_open(&stream);
+
+	(void)fprintf(f, "huffctl %s ", verb);
+	advice_print_path(f, args->mount, b->path);
+	CHECK(text_close(&stream) != NULL);
+	print_command(label, stream.text, 0);
+	free(stream.text);
 }
 
 /*
@@ -164,14 +209,11 @@ static void print_commands(const struct arguments *args,
 	if (b->uid < 0 || author_node(report, b->node) == NULL) {
 		return; /* Files have expired, and undo selects no expiry. */
 	}
-	if (b->is_busy || b->moves_parent) {
-		(void)fputs(
-			b->is_busy
-				? "    # busy; to choose a revision, see: huffctl log "
-				: "    # a parent was renamed; see: huffctl undo ",
-			stdout);
-		advice_print_path(stdout, args->mount, b->path);
-		(void)putchar('\n');
+	if (b->is_busy) {
+		print_see(args, b,
+			  "# busy; to choose a revision, see: ", "log");
+	} else if (b->moves_parent) {
+		print_see(args, b, "# a parent was renamed; see: ", "undo");
 	} else if (deleted == 0 ||
 		   (deleted == b->changes && !b->removes_busy)) {
 		print_undo(args, report, b, "", false);

@@ -82,6 +82,19 @@ check "--until may not precede --since" exits_with 2 "--until lies before --sinc
 	limit "$HUFFCTL" log --since now --until point "$M1"
 check "--until refuses what is no time" exits_with 2 "is not a revision" \
 	limit "$HUFFCTL" log --until 24:00 "$M1"
+LONG=$M1/the-first-long-directory/the-second-long-directory
+step "$M1" "mkdir -p $LONG && cd $LONG && touch first-long-name second-long-name third-long-name"
+must "undo lists that on a terminal" in_shell sh \
+	'script -qec "$1 undo $2 --since $3" /dev/null </dev/null | tr -d "\r" >"$4"' \
+	"$HUFFCTL" "$M1" "$BEFORE" "$WORK/screen"
+check "undo's list fits a terminal, except for a long path" lacks '.{81}' grep -vF "$M1/" "$WORK/screen"
+check "undo's list splits no name" grep -w second-long-directory "$WORK/screen"
+check "a long command of undo's list continues on the next line" \
+	grep -E "^ +[0-9.]+ --user root --node n1$" "$WORK/screen"
+check "that command can be pasted" in_shell sh \
+	"$(sed -n "/huffctl undo/,+1 { s,huffctl undo,$HUFFCTL undo --yes,; p; }" "$WORK/screen")"
+check "in a pipe, undo's list keeps a line for each change and command" is 2 \
+	in_shell sh '"$1" undo "$2" -n 1 | wc -l' "$HUFFCTL" "$M1"
 check "a summary has no diffs" exits_with 2 "exclude each other" \
 	limit "$HUFFCTL" log --summary -p "$M1"
 check "a summary points out a mistyped path" exits_with 0 '"typo" does not exist' \

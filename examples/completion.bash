@@ -61,6 +61,7 @@ _huffleraft_scan() {
 		fi
 	done
 	[[ -z $option ]] || expected=${kinds[$option]}
+	[[ $option != --node ]] || expected=MEMBER
 }
 
 _huffleraft() {
@@ -88,6 +89,22 @@ _huffctl_members() {
 		2>/dev/null | tail -n +2)
 }
 
+# _huffctl_settings CURRENT: offers the settings that the help of config set lists.
+_huffctl_settings() {
+	local names
+	[[ $help =~ Stores\ ([^.]*)\ for\ all ]] || return
+	read -d '' -ra names <<<"${BASH_REMATCH[1]/ or /, }"
+	_huffleraft_offer "$1" "${names[@]%,}"
+}
+
+# _huffctl_deployments CURRENT: offers the directories that this machine deploys.
+_huffctl_deployments() {
+	local directories
+	mapfile -t directories < <(sed -n 's/^DEPLOY_DIR="\(.*\)"$/\1/p' /etc/huffleraft-deploy/*.conf 2>/dev/null)
+	_huffleraft_offer "$1" "${directories[@]}"
+	compopt -o dirnames # If none matches.
+}
+
 # _huffctl_command PROGRAM CURRENT USAGE: offers what may follow the words so far
 # in the command with this usage line. Fails if they begin another command.
 _huffctl_command() {
@@ -108,6 +125,10 @@ _huffctl_command() {
 		_huffleraft_offer "$2" "${names[typed]}"
 	elif [[ ${operands[typed - n]-} == MEMBER ]]; then
 		_huffctl_members "$1" "$2"
+	elif [[ ${names[0]} == config && ${operands[typed - n]-} == NAME ]]; then
+		_huffctl_settings "$2"
+	elif [[ ${words[*]} == 'deploy remove' ]]; then
+		_huffctl_deployments "$2"
 	else
 		_huffleraft_paths "${operands[typed - n]-}"
 	fi
@@ -125,7 +146,10 @@ _huffctl() {
 	_huffctl_scan
 	_huffleraft_read_help "$1" "${words[@]:0:1}"
 	_huffctl_scan # Now the command's options are known.
-	if [[ $expected ]]; then
+	if [[ $expected == MEMBER ]]; then
+		_huffctl_members "$1" "$2"
+		return
+	elif [[ $expected ]]; then
 		_huffleraft_paths "$expected"
 		return
 	fi

@@ -68,6 +68,19 @@ check "nothing after a complete command" is "" offers "$HUFFCTL" status ""
 
 must "a node starts" start_node
 check "its name" is n1 offers "$HUFFCTL" --mount "$MNT" leader ""
+check "the value of --node" is n1 offers "$HUFFCTL" --mount "$MNT" undo --node ""
+SETTINGS=$(ctl_here config | awk 'NR > 1 && /^[a-z]/ { print $1 }' | sort | xargs)
+check "config set offers every setting" is_same "$SETTINGS" offers "$HUFFCTL" config set ""
+check "config unset offers a setting" is read-mode offers "$HUFFCTL" config unset r
+check "no setting is offered as a value" is "" offers "$HUFFCTL" config set read-mode ""
+if [ "$PPID" = 1 ]; then
+	must "the test has its own /etc" eval 'mkdir "$WORK/etc" "$WORK/etc/huffleraft-deploy" &&
+		cp -a /etc/alternatives /etc/ld.so.cache /etc/passwd "$WORK/etc" && mount --bind "$WORK/etc" /etc'
+	must "a directory is deployed" eval 'limit mkdir "$MNT/app" && ctl deploy add --yes "$MNT/app" "$WORK/my app"'
+	check "deploy remove offers the deployments" is "$WORK/my\\ app <dirnames>" offers "$HUFFCTL" deploy remove ""
+else
+	skip "deploy remove offers the deployments" "it changes /etc, so it needs isolated.sh"
+fi
 check "a name is quoted, not expanded" is '\$\(date\)' in_shell bash \
 	'source "$1" && _huffleraft_offer "" "$2" && echo "${COMPREPLY[@]}"' \
 	"$COMPLETION" '$(date)'

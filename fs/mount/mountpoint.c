@@ -590,6 +590,16 @@ static int fail_refused(const struct options *o, struct err *err)
 	return -EPERM;
 }
 
+/* Ends each message with a newline, which libfuse 3.18 sometimes omits. */
+static void __attribute__((format(printf, 2, 0)))
+log_cb(enum fuse_log_level, const char *format, va_list ap)
+{
+	char text[ERR_TEXT_MAX];
+
+	(void)vsnprintf(text, sizeof(text), format, ap);
+	(void)dprintf(STDERR_FILENO, "%.*s\n", (int)strcspn(text, "\n"), text);
+}
+
 /*
  * Mounts through fusermount3. If it has to detach a dead mount first, it opens
  * the uncovered directory as *below.
@@ -608,6 +618,7 @@ static int mount_unprivileged(const struct mountpoint *mp,
 		mountpoint_detach(path);
 		*below = opendir(path);
 	}
+	fuse_set_log_func(log_cb);
 	if (fuse_session_mount(session, path) == 0) {
 		return 0;
 	}

@@ -214,6 +214,7 @@ static int check_witness(struct parser *p)
 int option_checks_finish(struct parser *p)
 {
 	struct options *o = &p->options;
+	bool is_read_only;
 	int rv;
 
 	if (o->debug) {
@@ -236,7 +237,11 @@ int option_checks_finish(struct parser *p)
 	o->cache_s = p->mount.cache_s;
 	mount_options_format(p->mount.flags, o->mount_options,
 			     sizeof(o->mount_options));
-	if (o->inotify && (o->mount_flags & MOUNT_READ_ONLY) != 0) {
+	is_read_only = (o->mount_flags & MOUNT_READ_ONLY) != 0;
+	if ((is_read_only || o->witness) && !options_is_set(o, "inotify")) {
+		o->inotify = false;
+	}
+	if (o->inotify && is_read_only) {
 		return fail(p, "--inotify: cannot be combined with -o ro");
 	}
 	/*

@@ -52,6 +52,12 @@ int reload_check(const struct keeper_link *link, char **argv,
 		 unsigned cluster_version, int cancel_fd, struct err *err);
 
 /*
+ * Leaves `inotify` off if the mount runs without it, and only its default would
+ * turn it on. Release 0.17.0 has the other default, and must be able to reload.
+ */
+void reload_keep_defaults(const struct keeper_link *link, struct options *o);
+
+/*
  * Answers that check, once check_config() has accepted `o`.
  * Errors: as reload_begin(). The caller prints the text on stderr.
  */

@@ -76,7 +76,7 @@ print_backlog() {
 
 (umask 077 && head -c 32 /dev/urandom | base64 >"$WORK/token")
 NODE_OPTIONS="--cluster-token-file $WORK/token"
-{ start_three 1 && start_three 4 --inotify; } >"$OUTPUT" 2>&1 || fail "a cluster has not started"
+{ start_three 1 --inotify=false && start_three 4 --inotify; } >"$OUTPUT" 2>&1 || fail "a cluster has not started"
 printf '%0100d' 0 | tee "$WORK/m2/key" >"$WORK/m5/key"
 ls -l "$WORK"/m[1-6] >/dev/null
 print_machine

@@ -120,7 +120,7 @@ follows() {
 must "the test has its own /mnt and /etc" make_private
 for guide; do
 	DATA=$WORK/$guide.data
-	[ "$guide" = tutorial ] || must "a new node starts" start_node -o inotify
+	[ "$guide" = tutorial ] || must "a new node starts" start_node
 	if [ "$guide" = mirror ]; then
 		. "$(dirname "$0")/../lib/mirror_lib.sh"
 		must "the node serves the mirror's key" set_up_mirror

@@ -52,7 +52,7 @@ must "the test has its own /mnt" eval 'cover_directory /mnt && mkdir /mnt/kv'
 must "two nodes start" start_cluster 2 --quota-bytes 2M
 must "the user gets a directory" limit install -d -o 65534 -g 65534 "$WORK/m1/app"
 # shellcheck disable=SC2086 # A list of words.
-must "the user's node starts" start_on_kv $NODE_OPTIONS -o inotify
+must "the user's node starts" start_on_kv $NODE_OPTIONS
 must "the user's node votes" poll is_connected 1 3
 check "root's transcripts of use/keys.md print what it shows" follows with_quorum "$AS_ROOT"
 must "root's keys are removed" limit find /mnt/kv/app -mindepth 1 -delete

@@ -86,7 +86,7 @@ check "a reload with another mount flag is refused" \
 check "a reload that adds nosymfollow is refused" \
 	refuses_setting "options = nosymfollow" "'nosymfollow' needs a new mount"
 check "a reload that adds a cache is refused" refuses_setting "options = cache=5" "'cache' needs a new mount"
-check "a reload that adds inotify is refused" refuses_setting "inotify = true" "'inotify' needs a new mount"
+check "a reload that drops inotify is refused" refuses_setting "inotify = false" "'inotify' needs a new mount"
 python3 -c 'import signal, socket, sys
 with socket.create_server(("127.0.0.1", int(sys.argv[1]))):
     open(sys.argv[2], "w").close()

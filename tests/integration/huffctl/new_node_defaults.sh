@@ -46,9 +46,9 @@ check "a third node joins with --no-inotify" joins 3 --no-inotify --no-backup
 check "join says that three voters tolerate one failure" said "3 voters and tolerates the failure of 1"
 check "join knows of read-only" said "reads come from this node's copy"
 check "join calls no running member unreachable" not said unreachable
-check "the third node is configured without inotify" not grep inotify "$WORK/n3/node.conf"
+check "the third node is configured without inotify" grep -x "inotify = false" "$WORK/n3/node.conf"
 check "a repeated join succeeds" joins 3
-check "a repeated join leaves inotify off" not grep inotify "$WORK/n3/node.conf"
+check "a repeated join leaves inotify off" grep -x "inotify = false" "$WORK/n3/node.conf"
 
 (umask 077 && head -c 32 /dev/urandom >"$WORK/n1/node.token.next")
 check "doctor warns halfway through a token rotation" \

@@ -251,6 +251,7 @@ def deploy(f):
 Read = collections.namedtuple("Read", "name open change sees_change unless", defaults=[()])
 LOCAL = ("read-only",)
 CACHED = ("read-only", "cache")
+ALWAYS = ("",)
 
 READS = [
     Read("read", reading, overwrite, read, LOCAL),
@@ -278,7 +279,7 @@ READS = [
     # The kernel sends no request for an inode that it knows, as from an inotify event.
     Read("open_by_handle_at", by_handle, remove,
          lambda f: not succeeds(errno.ESTALE, libc, "open_by_handle_at", f.fd, f.handle, os.O_PATH),
-         (*LOCAL, "inotify")),
+         LOCAL if "inotify=false" in OPTIONS else ALWAYS),
     Read(".revision", by_path, overwrite,
          lambda f: int((HERE / ".revision").read_text()) >= newest(f)),
     Read(".watch", by_path, overwrite, watch),

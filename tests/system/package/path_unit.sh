@@ -11,8 +11,7 @@ FILE=/mnt/kv/app/config
 # start I LINE: boots machine I, and starts its node with that further setting.
 start() {
 	create_machine "$1" &&
-		printf '%s\n' "listen = 10.0.0.$1:8740" "insecure = true" \
-			"inotify = true" "$2" |
+		printf '%s\n' "listen = 10.0.0.$1:8740" "insecure = true" "$2" |
 		write_file "$1" /etc/huffleraft/huffleraft.conf &&
 		on "$1" systemctl start huffleraft
 }

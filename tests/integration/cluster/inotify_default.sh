@@ -1,0 +1,77 @@
+#!/bin/sh
+#
+# Checks that inotify is on unless it is switched off, and that it does not keep a mount busy.
+#
+# Usage: inotify_default.sh [user]              as an unprivileged user
+#        inotify_default.sh released RELEASE    reloads from a release in which it is off by default
+
+. "$(dirname "$0")/../lib/user_lib.sh"
+[ "${1:-}" != user ] || rerun_as_user "$@"
+
+. "$(dirname "$0")/../lib/lib.sh"
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/keeper_lib.sh"
+. "$(dirname "$0")/../lib/inotify_lib.sh"
+
+CONF=$WORK/conf
+
+# start [OPTION...]: starts node 2, which is a learner.
+start() {
+	launch_node 2 --keep-mount --config "$CONF" --learner --join "$(address_of 1)" "$@" && node_serves 2
+}
+
+helper() {
+	pgrep -x -P "$(daemon_pid)" huffle-inotify
+}
+
+notices() {
+	watch_paths . && raises "mkdir new$COUNT" "CREATE,ISDIR ./new$COUNT"
+}
+
+# Leaves the helper stopped if it is in the middle of a call.
+catch_helper() {
+	freeze "$HELPER" || return 1
+	find "/proc/$HELPER/fd" -lname '*/key' | grep . && return
+	kill -CONT "$HELPER"
+	return 1
+}
+
+if [ "${1:-}" = released ]; then
+	. "$(dirname "$0")/../lib/release_lib.sh"
+	select_release "$2"
+	must "the release is built" build_release
+	install_program "$OLD"
+	: >"$CONF"
+else
+	echo "inotify = false" >"$CONF"
+fi
+must "two nodes start" eval 'start_cluster 1 && start'
+check "a node with inotify off has no helper" not helper
+install_program "$BUILT"
+: >"$CONF"
+check "a mount without inotify reloads although the default is on" reload "$(pid_of 2)"
+check "it reloads again" reload "$(pid_of 2)"
+must "its daemon crashes" crash_daemon
+check "it returns after the crash" node_serves 2
+check "inotify stays off until a restart" not helper
+must "node 2 restarts" eval 'stop_node_of 2 && start'
+check "a node without the setting raises an event for a remote change" notices
+end_watcher
+
+if is_inspectable && { [ "$(id -u)" = 0 ] || unshare -Um true 2>/dev/null; }; then
+	in_background sh -c 'while echo x >"$0/key"; do :; done' "$M1"
+	HELPER=$(helper)
+	POLL_PERIOD=0 must "the helper is caught in a call" poll catch_helper
+	check "fusermount3 -u works beside remote writes" limit fusermount3 -u "$M2"
+	kill -CONT "$HELPER"
+	NODE_PID=$(pid_of 2)
+	check "the unmount stops the node while the writes go on" ends_with 0
+	end_process "$BACKGROUND"
+else
+	skip "fusermount3 -u works beside remote writes" "the helper can use no copy of the mount"
+	must "node 2 stops" stop_node_of 2
+fi
+
+check "a read-only mount starts without the setting" start -o ro
+check "the nodes stop" stop_cluster
+finish

@@ -443,6 +443,37 @@ bool watcher_next(struct watcher *watcher, struct watch_item *out)
 	return found;
 }
 
+bool watcher_next_wanted(struct watcher *watcher,
+			 bool (*is_wanted)(void *ctx,
+					   const struct event *event),
+			 struct watch_item *out)
+{
+	const unsigned max =
+		watcher->is_too_old ? WATCH_HISTORY_SKIPS_MAX : WATCH_SKIPS_MAX;
+
+	for (unsigned i = 0; i < max; i++) {
+		if (!watcher_next(watcher, out)) {
+			return false;
+		}
+		if (out->kind != WATCH_EVENT ||
+		    is_wanted(watcher->ctx, &out->event)) {
+			return true;
+		}
+	}
+	fill_notice(watcher, WATCH_SKIPPED, out);
+	return true;
+}
+
+uint64_t watcher_revision(struct watcher *watcher)
+{
+	uint64_t revision;
+
+	mutex_lock(&watcher->watch->lock);
+	revision = watcher->wanted - 1;
+	mutex_unlock(&watcher->watch->lock);
+	return revision;
+}
+
 void watcher_close(struct watcher *watcher)
 {
 	struct watch *watch = watcher->watch;

@@ -17,6 +17,9 @@
 /* The ring holds this many events, or fewer if their paths are long. */
 enum { WATCH_EVENTS_MAX = 65536, WATCH_PATH_BYTES_MAX = 2 * 1024 * 1024 };
 
+/* One call skips at most this many events of the ring, or of the history. */
+enum { WATCH_SKIPS_MAX = 4096, WATCH_HISTORY_SKIPS_MAX = 32 };
+
 struct store;
 struct watch; /* From node_watch(). */
 struct watcher;
@@ -31,6 +34,8 @@ enum watch_kind {
 	 */
 	WATCH_OFFLINE,
 	WATCH_ONLINE,
+	/* Events up to `event.revision` were unwanted. More may be ready. */
+	WATCH_SKIPPED,
 };
 
 enum watch_gap {
@@ -66,6 +71,18 @@ struct watcher *watcher_open(struct watch *watch, uint64_t from,
  * Thread: one at a time.
  */
 bool watcher_next(struct watcher *watcher, struct watch_item *out);
+
+/*
+ * Like watcher_next(), but skips the events for which is_wanted() is false. It
+ * gets the watcher's `ctx`. Gives WATCH_SKIPPED if it has to stop skipping.
+ */
+bool watcher_next_wanted(struct watcher *watcher,
+			 bool (*is_wanted)(void *ctx,
+					   const struct event *event),
+			 struct watch_item *out);
+
+/* Returns the last revision that the watcher has read or skipped. */
+uint64_t watcher_revision(struct watcher *watcher);
 
 /* Makes a new watcher continue one whose last notice was WATCH_OFFLINE. */
 void watcher_set_offline(struct watcher *watcher);

@@ -20,6 +20,7 @@
 #include "fs/ops/builtin_xattr.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/if_rev.h"
+#include "fs/ops/wait.h"
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 
@@ -120,6 +121,10 @@ void fs_op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 	int rv = store_xattr_check(name, len);
 	struct request *r;
 
+	if (rv == 0 && wait_is_call(fs, ino, name)) {
+		wait_get(req, ino, name, size);
+		return;
+	}
 	if (rv == 0 && has_no_xattrs(fs, ino) &&
 	    (ino >= CONTROL_INO_MIN || !builtin_xattr_always_exists(builtin))) {
 		rv = -ENODATA;

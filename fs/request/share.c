@@ -29,6 +29,7 @@ static const size_t pools[SHARE_KINDS][2] = {
 	[SHARE_CONTROL] = {16 * MIB, 64 * MIB},
 	[SHARE_ERROR] = {2 * MIB, 2 * MIB},
 	[SHARE_COOKIES] = {16 * MIB, 32 * MIB},
+	[SHARE_WAITS] = {2 * KIB, 8 * KIB},
 };
 
 struct share_user {

@@ -27,6 +27,7 @@ enum share_kind {
 	SHARE_CONTROL,     /* Bytes of open control files, except .error. */
 	SHARE_ERROR,       /* Bytes of .error, which explains refusals. */
 	SHARE_COOKIES,     /* Bytes of readdir cookies. */
+	SHARE_WAITS,       /* Calls that wait for a change. */
 	SHARE_KINDS,
 };
 

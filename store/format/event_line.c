@@ -168,3 +168,9 @@ bool event_affects(const struct event *event, const char *path, size_t len)
 	return (event->op == EVENT_MOVED_FROM || event->op == EVENT_MOVED_TO) &&
 	       is_subpath(path, len, event->path, event->path_len);
 }
+
+bool event_is_above(const struct event *event, const char *path, size_t len)
+{
+	return (event->path_len == 1 && event->path[0] == '.') ||
+	       is_subpath(path, len, event->path, event->path_len);
+}

@@ -22,6 +22,13 @@ enum {
 		20 + 1 + EVENT_LINE_OP_MAX + 1 + 5 * EVENT_PATH_MAX + 2,
 };
 
+/* With a revision after it, the attribute that waits; see fs/ops/wait.h. */
+#define EVENT_WAIT_XATTR "user.huffleraft.wait."
+
+/* The request that narrows .ctl/watch, and its notice; see huffleraft(8). */
+#define EVENT_LINE_ONLY    "only "
+#define EVENT_LINE_SKIPPED "skipped"
+
 struct event_line {
 	/*
 	 * The revision, op and path; the path points to `path`. The op is 0 for
@@ -63,3 +70,6 @@ uint64_t event_line_parse_from(const char *line, size_t len);
  * `path` has the form of an event's path. "" stands for the root, like ".".
  */
 bool event_affects(const struct event *event, const char *path, size_t len);
+
+/* Returns whether the event is at `path` or at one of its ancestors. */
+bool event_is_above(const struct event *event, const char *path, size_t len);

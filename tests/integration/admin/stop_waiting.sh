@@ -44,6 +44,14 @@ def start(name, call):
         time.sleep(0.01)
 start("queued-lock", lambda: fcntl.flock(queued, fcntl.LOCK_EX))
 start("watch", lambda: os.read(watch, 4096))
+revision = int(os.read(opened(".revision", os.O_RDONLY), 32))
+def watchers():
+    with open(f"{mount}/.metrics") as f:
+        return [line for line in f if line.startswith("huffleraft_watchers ")]
+before = watchers()
+start("wait", lambda: os.getxattr(files["write"], f"user.huffleraft.wait.{revision}"))
+while watchers() == before:
+    time.sleep(0.01)
 print("open", flush=True)
 while not os.path.exists(go):
     time.sleep(0.01)
@@ -75,6 +83,7 @@ for call in write txn lock queued-lock read transfer promote join; do
 	check "the $call call has timed out" outcome "$call" ETIMEDOUT
 done
 check "the read of .watch has failed" outcome watch ENOTCONN
+check "the wait for a change has failed" outcome wait ENOTCONN
 check "the leader is killed" kill_node_of 1
 
 finish

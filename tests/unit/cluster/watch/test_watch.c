@@ -257,6 +257,40 @@ TEST(the_offline_notice_follows_the_events_and_comes_once, FIXTURE)
 	expect_events(START + 2, START + 2, 5);
 }
 
+static bool is_last_event(void *, const struct event *event)
+{
+	return event->revision == revision;
+}
+
+static void expect_wanted(enum watch_kind kind, uint64_t at)
+{
+	struct watch_item item;
+
+	assert_true(watcher_next_wanted(watcher, is_last_event, &item));
+	assert_int_equal(item.kind, kind);
+	assert_int_equal(item.event.revision, at);
+	assert_int_equal(watcher_revision(watcher), at);
+}
+
+TEST(one_call_skips_a_limited_number_of_unwanted_events, FIXTURE)
+{
+	add(WATCH_SKIPS_MAX, 5);
+	expect_wanted(WATCH_EVENT, revision);
+	add(WATCH_SKIPS_MAX + 1, 5);
+	expect_wanted(WATCH_SKIPPED, revision - 1);
+	expect_wanted(WATCH_EVENT, revision);
+}
+
+TEST(a_filter_skips_no_notice, FIXTURE)
+{
+	install(START + 10);
+	add(2, 5);
+	watch_set_offline(watch, true);
+	revision++;
+	expect_wanted(WATCH_GAP, START + 10);
+	expect_wanted(WATCH_OFFLINE, START + 12);
+}
+
 static void *resume_later(void *arg)
 {
 	const struct timespec pause = {.tv_nsec = 20000000};

@@ -10,6 +10,7 @@
 #define FENCE     "user.huffleraft.fence"
 #define TTL       EXPIRY_TTL_XATTR
 #define EPHEMERAL EXPIRY_EPHEMERAL_XATTR
+#define WAIT      "user.huffleraft.wait.1"
 #define UNKNOWN   "user.huffleraft.tll"
 
 enum { ROOT = STORE_ROOT_INO };
@@ -93,7 +94,7 @@ TEST(bad_values_and_names_are_explained, FUSE_FAKE)
 
 TEST(a_stored_attribute_hides_the_computed_one, FUSE_FAKE)
 {
-	static const char *const names[] = {REV, TTL, UNKNOWN};
+	static const char *const names[] = {REV, TTL, WAIT, UNKNOWN};
 	const uint64_t ino = fuse_fake_file(f, "a", "1");
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
@@ -114,6 +115,15 @@ TEST(a_stored_attribute_hides_the_computed_one, FUSE_FAKE)
 		assert_int_equal(FAKE(f, fs_op_removexattr, ino, names[i]), 0);
 	}
 	assert_int_equal(revision_of(f, ino), store_revision(f->fs->store));
+}
+
+TEST(a_wait_tells_its_size_at_once_and_refuses_a_smaller_buffer, FUSE_FAKE)
+{
+	const uint64_t ino = fuse_fake_file(f, "a", "1");
+
+	assert_int_equal(FAKE(f, fs_op_getxattr, ino, WAIT, 0), 0);
+	assert_int_equal(f->req.needed, 32);
+	assert_int_equal(FAKE(f, fs_op_getxattr, ino, WAIT, 31), ERANGE);
 }
 
 TEST(reading_a_revision_commits_a_deferred_create, FUSE_FAKE)

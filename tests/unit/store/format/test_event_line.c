@@ -124,3 +124,20 @@ TEST(the_filter_passes_a_subtree_and_moved_ancestors)
 	assert_false(affects(EVENT_ATTRIB, "a", "a/b"));
 	assert_false(affects(EVENT_ATTRIB, ".", ".a"));
 }
+
+static bool is_above(const char *at, const char *path)
+{
+	struct event event = {.path = at, .path_len = strlen(at)};
+
+	return event_is_above(&event, path, strlen(path));
+}
+
+TEST(an_event_is_above_its_own_path_and_those_below_it)
+{
+	assert_true(is_above(".", "a/b"));
+	assert_true(is_above("a", "a/b"));
+	assert_true(is_above("a/b", "a/b"));
+	assert_false(is_above("a/b", "a"));
+	assert_false(is_above("a", "ab/c"));
+	assert_false(is_above(".a", "a"));
+}

@@ -13,8 +13,13 @@
 #include "fs/request/message.h"
 #include "store/format/event_line.h"
 
-/* Limits the time for which one READ occupies a thread. */
-enum { REPLY_BYTES_MAX = 32 * 1024 };
+enum {
+	/* These two limit the time for which one READ occupies a thread. */
+	REPLY_BYTES_MAX = 32 * 1024,
+	NARROWED_REPLY_MS = 10,
+	ONLY_BYTES_MAX = 8 * 1024,
+	REPORT_PERIOD_MS = 10 * 1000,
+};
 
 struct parked_read {
 	fuse_req_t req;
@@ -37,10 +42,12 @@ struct watch_stream {
 	/* Guards the rest. It is held while replying, to keep the order. */
 	struct mutex lock;
 	struct watcher *watcher; /* NULL once the mount is stopping. */
+	char *only; /* The wanted paths, each with a NUL; or NULL for all. */
+	size_t only_len;
 	bool was_read;
 	bool is_offline; /* The lines so far have reported "offline". */
 	char *line; /* Taken from the watcher but not fully read; or NULL. */
-	uint64_t line_revision; /* The watcher continues after this revision. */
+	uint64_t line_revision; /* A reader resumes after this revision. */
 	size_t line_len;
 	size_t line_read;
 	struct parked_read *reads;    /* Oldest first. */
@@ -78,6 +85,10 @@ static size_t format_item(char out[EVENT_LINE_MAX],
 		op = "online";
 		text = "quorum";
 		break;
+	case WATCH_SKIPPED:
+		op = EVENT_LINE_SKIPPED;
+		text = "other-paths";
+		break;
 	}
 	return event_line_format(out, item->event.revision, op, text,
 				 strlen(text));
@@ -89,24 +100,67 @@ static void drop_line(struct watch_stream *s)
 	s->line = NULL;
 }
 
+static void set_line(struct watch_stream *s, const struct watch_item *item)
+	REQUIRES(s->lock)
+{
+	char line[EVENT_LINE_MAX];
+
+	s->line_len = format_item(line, item, s->is_detailed);
+	s->line_revision = item->event.revision;
+	s->is_offline = item->kind == WATCH_OFFLINE ||
+			(s->is_offline && item->kind != WATCH_ONLINE);
+	s->line_read = 0;
+	s->line = check_strdup(line);
+}
+
+/* A parent's attributes are wanted too, because they decide who may read. */
+static bool is_wanted(void *stream, const struct event *event)
+{
+	const struct watch_stream *s = stream;
+	size_t len;
+
+	for (size_t at = 0; at < s->only_len; at += len + 1) {
+		len = strlen(s->only + at);
+		if (event_affects(event, s->only + at, len) ||
+		    (event->op == EVENT_ATTRIB &&
+		     event_is_above(event, s->only + at, len))) {
+			return true;
+		}
+	}
+	return s->only == NULL;
+}
+
 /*
  * Returns true if s->line is filled and may be read. If not, ready_cb() runs
  * when that may change.
  */
 static bool fetch_line(struct watch_stream *s) REQUIRES(s->lock)
 {
-	char line[EVENT_LINE_MAX];
 	struct watch_item item;
 
-	if (s->line == NULL && watcher_next(s->watcher, &item)) {
-		s->line_len = format_item(line, &item, s->is_detailed);
-		s->line_revision = item.event.revision;
-		s->is_offline = item.kind == WATCH_OFFLINE ||
-				(s->is_offline && item.kind != WATCH_ONLINE);
-		s->line_read = 0;
-		s->line = check_strdup(line);
+	if (s->watcher == NULL) {
+		return s->line != NULL;
+	}
+	if (s->line == NULL &&
+	    watcher_next_wanted(s->watcher, is_wanted, &item)) {
+		set_line(s, &item);
 	}
 	return s->line != NULL && backlog_poll(s->backlog, s->line_revision);
+}
+
+/* Adds a notice of the events that were skipped since the last line, if any. */
+static void report_skipped(struct watch_stream *s) REQUIRES(s->lock)
+{
+	struct watch_item item = {.kind = WATCH_SKIPPED};
+
+	if (s->only == NULL || s->watcher == NULL) {
+		return;
+	}
+	(void)fetch_line(s);
+	item.event.revision = watcher_revision(s->watcher);
+	if (s->line == NULL && item.event.revision > s->line_revision) {
+		set_line(s, &item);
+	}
 }
 
 /* Returns whether a READ would be answered at once. */
@@ -119,10 +173,12 @@ static bool poll_readable(struct watch_stream *s) REQUIRES(s->lock)
 static void reply_lines(struct watch_stream *s, fuse_req_t req, size_t size)
 	REQUIRES(s->lock)
 {
+	const uint64_t end_ms =
+		s->only != NULL ? clock_ms() + NARROWED_REPLY_MS : UINT64_MAX;
 	char buf[REPLY_BYTES_MAX];
 	size_t used = 0;
 
-	if (s->watcher == NULL) {
+	if (s->line == NULL) {
 		reply_status(req, -ENOTCONN);
 		return;
 	}
@@ -136,7 +192,8 @@ static void reply_lines(struct watch_stream *s, fuse_req_t req, size_t size)
 		if (s->line_read == s->line_len) {
 			drop_line(s);
 		}
-	} while (used < size && fetch_line(s) && s->line_len <= size - used);
+	} while (used < size && fetch_line(s) && s->line_len <= size - used &&
+		 clock_ms() < end_ms);
 	(void)fuse_reply_buf(count_success(req), buf, used);
 }
 
@@ -200,6 +257,24 @@ void watch_streams_resume(struct watch_streams *streams,
 		streams->resume.run = resume_all;
 		workqueue_post(queue, &streams->resume);
 	}
+}
+
+void watch_streams_tick(struct watch_streams *streams)
+{
+	const uint64_t now_ms = clock_ms();
+	struct watch_stream *s;
+
+	mutex_lock(&streams->lock);
+	if (now_ms >= streams->report_ms) {
+		streams->report_ms = now_ms + REPORT_PERIOD_MS;
+		DL_FOREACH (streams->head, s) {
+			mutex_lock(&s->lock);
+			report_skipped(s);
+			serve(s);
+			mutex_unlock(&s->lock);
+		}
+	}
+	mutex_unlock(&streams->lock);
 }
 
 static void interrupt_read(struct watch_stream *s, fuse_req_t req)
@@ -300,7 +375,24 @@ static unsigned watch_poll(void *state, struct fuse_pollhandle **poll)
 	return events;
 }
 
-/* ---- Resuming ------------------------------------------------------- */
+/* ---- Resuming and narrowing ----------------------------------------- */
+
+/* Carries out an "only" request. Returns false if `buf` is not one. */
+static bool narrow(struct watch_stream *s, const char *buf, size_t size)
+{
+	const size_t skip = strlen(EVENT_LINE_ONLY);
+
+	if (!s->is_detailed || size <= skip || size > ONLY_BYTES_MAX ||
+	    memcmp(buf, EVENT_LINE_ONLY, skip) != 0 || buf[size - 1] != '\0') {
+		return false;
+	}
+	mutex_lock(&s->lock);
+	free(s->only);
+	s->only_len = size - skip;
+	s->only = memcpy(check_malloc(s->only_len), buf + skip, s->only_len);
+	mutex_unlock(&s->lock);
+	return true;
+}
 
 static void watch_write(fuse_req_t req, uint64_t ino, const char *buf,
 			size_t size, struct handle *handle)
@@ -311,6 +403,10 @@ static void watch_write(fuse_req_t req, uint64_t ino, const char *buf,
 	struct watcher *old;
 	int rv = 0;
 
+	if (narrow(s, buf, size)) {
+		(void)fuse_reply_write(count_success(req), size);
+		return;
+	}
 	mutex_lock(&s->lock);
 	old = s->watcher;
 	if (old == NULL) {
@@ -383,6 +479,10 @@ static void stream_end(struct watch_stream *s)
 	struct watcher *watcher;
 
 	mutex_lock(&s->lock);
+	if (s->only == NULL) {
+		drop_line(s);
+	}
+	report_skipped(s);
 	watcher = s->watcher;
 	s->watcher = NULL;
 	serve(s);
@@ -404,6 +504,7 @@ static void watch_release(struct fs *fs, void *state)
 	mutex_unlock(&streams->lock);
 	stream_end(stream);
 	drop_line(stream);
+	free(stream->only);
 	ledger_drop(stream->ledger, &stream->poll_slot);
 	mutex_fini(&stream->lock);
 	free(stream);
@@ -415,6 +516,7 @@ static void watch_save(void *state, struct saved *record, struct ledger *out)
 	struct watch_stream *s = state;
 
 	mutex_lock(&s->lock);
+	report_skipped(s);
 	record->control.revision = s->line_revision;
 	record->control.was_read = s->was_read;
 	record->control.is_offline = s->is_offline;

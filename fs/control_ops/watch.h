@@ -7,6 +7,11 @@
  * waits without a thread, and the watch's thread answers it later. As on a
  * pipe, any signal ends the wait with EINTR.
  *
+ * A descriptor of .ctl/watch can be narrowed to some paths, so that other
+ * changes do not wake its reader. That reader must still know where to resume
+ * after a restart. So a notice reports the skipped events every few seconds,
+ * and when the daemon stops or is reloaded.
+ *
  * With -o cache, the OPEN and each line wait for the invalidation of the
  * changes up to their revision (backlog.h).
  *
@@ -18,12 +23,14 @@
 
 /*
  * A READ of .watch returns whole lines, unless the first one does not fit.
- * A WRITE takes "from REVISION".
+ * A WRITE takes "from REVISION". For .ctl/watch, it also takes "only " and
+ * paths that each end with a NUL, which a reload forgets.
  *
- * Errors of OPEN: -ENFILE too many
- * streams; -ETIMEDOUT; -ENOTCONN the mount is stopping.
+ * Errors of OPEN: -ENFILE too many streams; -ETIMEDOUT; -ENOTCONN the mount is
+ * stopping.
  * Errors of READ: -EAGAIN; -EINTR; -ENOTCONN; those of control_op_read().
- * Errors of WRITE: -EINVAL it is malformed, or follows a READ; -ENOTCONN.
+ * Errors of WRITE: -EINVAL it is malformed, or "from" follows a READ;
+ * -ENOTCONN.
  */
 extern const struct control_ops watch_ops;
 extern const struct control_ops revision_ops;
@@ -37,6 +44,7 @@ struct watch_streams {
 	struct watch_stream *head GUARDED_BY(lock);
 	unsigned n GUARDED_BY(lock);
 	bool is_closing GUARDED_BY(lock);
+	uint64_t report_ms GUARDED_BY(lock); /* See watch_streams_tick(). */
 
 	struct work resume; /* See watch_streams_resume(). */
 	atomic_bool is_resume_posted;
@@ -46,5 +54,8 @@ struct watch_streams {
 void watch_streams_resume(struct watch_streams *streams,
 			  struct workqueue *queue);
 
-/* Fails all present and future READs, and closes the watchers. */
+/* Reports the skipped events, when that is due. Thread: the tick. */
+void watch_streams_tick(struct watch_streams *streams);
+
+/* Closes the watchers. READs fail, after a last line of a narrowed stream. */
 void watch_streams_shutdown(struct watch_streams *streams);

@@ -344,7 +344,8 @@ const struct subcommand subcommands[] = {
 	 .summary = "print changes, and run a command after them",
 	 .help = "Prints each change at or below PATH, also across restarts of the\n"
 		 "daemon. COMMAND runs at the start, unless --from is given, and after\n"
-		 "each burst of changes. For root and the daemon's user.\n"
+		 "each burst of changes. An ordinary user must be able to read PATH, and\n"
+		 "learns only that something has changed.\n"
 		 "\n"
 		 "  # huffctl watch /mnt/kv/nginx -- systemctl reload nginx\n",
 	 .options = "wait: wait for the daemon and a quorum at the start\n"

@@ -51,6 +51,7 @@ huffctl_sources = [
   'huffctl/client/log_line.c',
   'huffctl/client/mount.c',
   'huffctl/client/path.c',
+  'huffctl/client/relay.c',
   'huffctl/client/spool.c',
   'huffctl/client/stream.c',
   'huffctl/command_table.c',

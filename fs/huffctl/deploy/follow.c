@@ -193,8 +193,9 @@ static void note_change(struct following *f)
 static void handle(struct following *f, const struct event *event)
 {
 	const char *source = f->d->source.relative;
-	const bool may_restrict_parent = event->op == EVENT_ATTRIB &&
-					 path_is_within(source, event->path);
+	const bool may_restrict_parent =
+		event->op == EVENT_ATTRIB &&
+		event_is_above(event, source, strlen(source));
 	const bool affects_reports = event_affects(event, DEPLOY_REPORTS_DIR,
 						   strlen(DEPLOY_REPORTS_DIR));
 
@@ -211,14 +212,16 @@ static void watch(struct following *f)
 {
 	const uint64_t now_ms = clock_ms();
 	const uint64_t until_ms = MAX(now_ms, MIN(f->attempt_ms, f->report_ms));
+	const struct stream_scope scope = {.mount = f->d->source.mount,
+					   .path = f->d->source.relative,
+					   .other_path = DEPLOY_REPORTS_DIR};
 	struct event_line line;
 	struct err err;
 	int rv;
 
 	if (!f->is_watching) {
 		f->is_watching = attempt_resolve(f->d, &err) == 0 &&
-				 stream_open(&f->stream, f->d->source.mount, -1,
-					     &err) == 0;
+				 stream_open(&f->stream, scope, -1, &err) == 0;
 		if (f->is_watching) {
 			note_change(f);
 		} else {

@@ -48,6 +48,7 @@ if [ -z "$SANITIZER" ]; then
 	sed 's/^/# /' "$OUTPUT"
 fi
 
+check "a narrowed stream has only its paths, and then reports the skipped events" watch_case narrows 2 1
 check "a file is created" limit touch "$M1/file"
 check "node 3 is watched" follow 3
 check "leadership moves away" transfer_to 2

@@ -220,19 +220,45 @@ check "without a gap" not grep gap "$WORK/ro.out"
 background ro_from "$HUFFCTL" watch --from "$(revision)" "$M2/ro"
 check "resuming there gives a gap" prints ro_from "^$(revision) gap read-only$"
 
-# Each read of the daemon is a wake-up of the watcher. At most one fits into 30 ms.
-is_woken_seldom() {
-	reads='/fuse_ops_total\{op="read"/ { n += $2 } END { print n + 0 }'
-	before=$(limit awk "$reads" "$M1/.metrics") start_ms=$(now_ms)
-	change 'for i in $(seq 300); do echo "$i" >unrelated; done' &&
-		woken=$(($(limit awk "$reads" "$M1/.metrics") - before)) && echo "$woken reads" &&
-		[ "$woken" -le $((10 + ($(now_ms) - start_ms) * $1 / 30)) ]
+# ---- Changes elsewhere ------------------------------------------------
+
+reads() {
+	limit awk '/fuse_ops_total\{op="read"/ { n += $2 } END { print n + 0 }' "$WORK/m3/.metrics"
 }
-watch calm "$M1/calm"
-check "a watcher of a quiet path starts" eval 'change "touch calm" && prints calm "create calm"'
-check "changes elsewhere wake it seldom" is_woken_seldom "$(pgrep -cf "huffctl watch.* $M1")"
-check "it reports the next change" eval 'change "rm calm" && prints calm "delete calm"'
+
+# Each read of the daemon is a wake-up of the watcher. A report of skipped events
+# causes one every ten seconds, and .metrics takes some reads too.
+is_not_woken() {
+	before=$(reads)
+	change 'for i in $(seq 40); do echo "$i" >unrelated; sleep 0.02; done' &&
+		woken=$(($(reads) - before)) && echo "$woken reads" && [ "$woken" -le 10 ]
+}
+
+start_learner() {
+	launch_node 3 --keep-mount --learner --join "$(address_of 1)" && node_serves 3
+}
+
+# A change that node 3 has not applied would be a gap after its restart, and rightly so.
+change_elsewhere() {
+	change 'touch unrelated' && node_reads 3
+}
+
+must "the history is off" ctl_on 1 config set history-retention 0 --yes
+must "a third node joins" start_learner
+watch calm "$WORK/m3/calm"
+must "a watcher of a quiet path starts" eval 'change "mkdir calm" && prints calm "create calm"'
+check "changes elsewhere do not wake it" is_not_woken
+must "its node is reloaded" ctl_on 3 reload
+check "changes elsewhere do not wake it after a reload" poll is_not_woken
+must "its node restarts" eval 'change_elsewhere && stop_node_of 3 && start_learner'
+must "the watcher is back" prints calm "online daemon"
+must "its node is reloaded, and restarts" \
+	eval 'change_elsewhere && ctl_on 3 reload && stop_node_of 3 && start_learner'
+must "the watcher is back again" poll is 2 grep -c "online daemon" "$WORK/calm.out"
+check "it reports the next change" eval 'change "rmdir calm" && prints calm "delete calm"'
+check "skipped events cause no gap at a restart without the history" lacks gap cat "$WORK/calm.out"
 check "it ends" ends_on calm TERM 143
+must "the third node stops" stop_node_of 3
 
 [ "${1:-}" != no_quorum ] || test_no_quorum
 

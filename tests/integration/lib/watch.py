@@ -213,6 +213,27 @@ def many_watchers(pid, kib_max):
     expect(errno.ENFILE, watch)
 
 
+def narrows():
+    """Only .ctl/watch takes the request, and reports what it has skipped at last."""
+    expect(errno.EINVAL, os.write, watch(), b"only a\0")
+    for name in "n", "n/a", "n/b", "n/c":
+        os.mkdir(f"{OTHER}/{name}")
+    fd = os.open(MOUNT + "/.ctl/watch", os.O_RDWR)
+    for request in b"only ", b"only n/a", b"only " + b"a" * 8187 + b"\0":
+        expect(errno.EINVAL, os.write, fd, request)
+    os.write(fd, b"only " + b"a" * 8186 + b"\0")
+    os.write(fd, b"only n/a\0n/b\0")
+    for name in "n/c", "n/a", "n", "n/b", "n/c":
+        os.utime(f"{OTHER}/{name}")
+    last = revision()
+    events = []
+    for line in open(fd):
+        if line == f"{last} skipped other-paths\n":
+            break
+        events += [line.split()[2]] * (" skipped " not in line)
+    assert events == ["n/a", "n", "n/b"], events
+
+
 def events_are_prompt():
     """The leader must not postpone the commit index, which takes 3 ms."""
     fd = watch()

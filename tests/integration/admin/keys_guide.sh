@@ -57,6 +57,9 @@ must "the user's node votes" poll is_connected 1 3
 check "root's transcripts of use/keys.md print what it shows" follows with_quorum "$AS_ROOT"
 must "root's keys are removed" limit find /mnt/kv/app -mindepth 1 -delete
 check "the transcripts of use/keys.md print what it shows" follows with_quorum
+for name in one two; do
+	must "key $name outlasts the test" limit setfattr -n user.huffleraft.ttl -v 1h "/mnt/kv/app/web/$name"
+done
 
 # awkward SCRIPT: runs it as the user in an empty directory, with $text in $value and in $key.
 awkward() {
@@ -190,11 +193,8 @@ done
 check "etcd's keys keep their paths, with or without a leading slash" \
 	eval 'etcd_dump /app/a app/b | load .. && limit cat /mnt/kv/app/a /mnt/kv/app/b'
 
-for name in one two; do
-	must "key $name outlasts the test" limit setfattr -n user.huffleraft.ttl -v 1h "/mnt/kv/app/web/$name"
-done
 # shellcheck disable=SC2086 # A list of words.
-background watch "$HUFFCTL" watch /mnt/kv/app/web -- $AS_USER \
+background watch $AS_USER huffctl watch /mnt/kv/app/web -- \
 	sh -c 'sh ~/update && echo "compared $HUFFLERAFT_REVISION"'
 must "the watch has started" poll has_compared
 must "an instance renews its key" limit "$HUFFCTL" put "$WORK/m2/app/web/one" 10.0.0.1:80 --ttl 1h
@@ -207,46 +207,46 @@ check "an expired instance causes a reload under huffctl watch" poll is 2 reload
 must "the watch has finished its run" poll has_compared
 must "the watch ends" ends_on watch KILL 137
 
-# Root starts the guide's command in the background of a terminal. The script notes its own terminals.
-# On any terminal, a program such as git would wait in a pager, unless that is cat.
-cat >"$WORK/user/probe" <<'END'
-trap '' HUP
-if [ ! -e "$0.terminals" ]; then
-	for _ in $(seq 6000); do
-		[ ! -e "$0.again" ] || exec touch "$0.survived"
-		sleep 0.05
-	done >/dev/null 2>&1 &
-fi
-echo "$(ps -o tty= -p $$) $(readlink /proc/$$/fd/0 /proc/$$/fd/1 /proc/$$/fd/2 | xargs)" >>"$0.terminals"
-[ "$(git -C / -c core.pager=less var GIT_PAGER) $PAGER" != "cat cat" ] || echo probed
-END
-watch_command=$(grep -o 'huffctl watch [^`]*runuser[^`]*' "$WORK/with_quorum" |
-	sed "s,-u app,-u nobody,; s,~app/update,$WORK/user/probe,")
-background terminal env PATH="$WORK:$PATH:/usr/sbin:/sbin" SHELL=/bin/bash script -qec \
-	"set -m; tty >$WORK/tty; $watch_command & until [ -e $WORK/done ]; do sleep 0.05; done; kill %1; wait" /dev/null
-check "the guide's runuser starts the script in the background, without a pager" prints terminal probed
-must "an instance renews its key" ctl put "$WORK/m2/app/web/one" 10.0.0.1:80 --ttl 1h
-check "the guide's runuser starts the script again after a change" poll is 2 grep -c probed "$WORK/terminal.out"
-check "the guide's runuser keeps root's terminal from the script" \
-	lacks "$(sed 's,/dev/,,' "$WORK/tty")\\>" cat "$WORK/user/probe.terminals"
-: >"$WORK/user/probe.again"
-check "a background program outlives a script that ignores SIGHUP" poll test -e "$WORK/user/probe.survived"
-: >"$WORK/done"
-must "root's shell ends" exits terminal 0
+# block LANGUAGE: prints that block of the section "React to changes".
+block() {
+	sed -n '/^## React to changes/,/^## Coming/p' "$WORK/with_quorum" | sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/p" | sed '1d; $d'
+}
 
+# all_see WHEN ADDRESS: moves an instance, which each of the guide's watchers must see.
+all_see() {
+	must "an instance moves" ctl put "$WORK/m2/app/web/one" "$2"
+	check "the guide's watch sees a change $1" poll grep -q "$2" "$WORK/user/backends.loaded"
+	for language in $languages; do
+		check "the guide's $language program sees a change $1" prints "$language" "^\[ ?'$2', '10.0.0.2:80' ?\]$"
+	done
+}
+
+block python >"$WORK/follow.py"
+block js >"$WORK/follow.mjs"
 # shellcheck disable=SC2086 # A list of words.
-background loop $AS_USER sh -c "$(sed -n '/^## React to changes/,/^done/p' "$WORK/with_quorum" | sed '1,/^```/d')"
-must "the guide's loop waits" poll pgrep -x inotifywait
-must "an instance moves" ctl put "$WORK/m2/app/web/one" 10.0.0.4:80
-check "the guide's loop sees a change" poll grep -q 10.0.0.4 "$WORK/user/backends.loaded"
+{
+	background shell $AS_USER sh -c "exec $(block sh)"
+	background Python $AS_USER python3 "$WORK/follow.py"
+	languages=Python
+	if node=$(command -v node) && $AS_USER "$node" --version >/dev/null 2>&1; then
+		background Node $AS_USER "$node" "$WORK/follow.mjs"
+		languages="Python Node"
+	else
+		skip "the guide's Node program sees changes" "the user has no node"
+	fi
+}
+all_see "on another node" 10.0.0.4:80
 background resident sh -c 'cd /mnt/kv/app && echo inside && exec sleep 600'
 must "a program keeps the old mount alive" prints resident inside
 must "the user's node stops" stop_node
 must "the user's node starts with a short timeout" start_on_kv --request-timeout 1s --election-timeout 500ms
+all_see "after a restart of the node" 10.0.0.5:80
 must "the instance moves back" ctl put "$WORK/m2/app/web/one" 10.0.0.1:80
-check "the guide's loop sees a change after a restart of the node" poll grep -q 10.0.0.1 "$WORK/user/backends.loaded"
-must "the loop ends" ends_on loop KILL 137
-must "the loop's last run ends" poll not pgrep -u 65534 -r R,S,D
+must "the list is restored" poll grep -q 10.0.0.1 "$WORK/user/backends.loaded"
+for name in shell $languages; do
+	must "the guide's $name watcher ends" ends_on "$name" TERM 143
+done
+must "the watchers' children end" poll not pgrep -u 65534 -r R,S,D
 user_node=$NODE_PID
 must "the other nodes stop" stop_cluster
 NODE_PID=$user_node

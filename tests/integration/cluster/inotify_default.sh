@@ -72,6 +72,13 @@ else
 	must "node 2 stops" stop_node_of 2
 fi
 
+if [ "$(id -u)" = 0 ] && [ -z "$SANITIZER" ]; then
+	check "a node without /proc starts and serves" limit unshare --mount sh -ec \
+		'mount -t tmpfs tmpfs /proc; "$@" "$0"; echo 1 >"$0/key"; rm "$0/key"; umount "$0"' "$M2" \
+		"$HUFFLERAFT" --data-dir "$WORK/alone" --listen "$(address_of 3)" --bootstrap --log-file "$WORK/n3.log"
+	check "that node warns that it raises no events" poll has_logged "inotify-lost .*needs /proc" 3
+	must "that node stops" poll has_logged " stopped " 3
+fi
 check "a read-only mount starts without the setting" start -o ro
 check "the nodes stop" stop_cluster
 finish

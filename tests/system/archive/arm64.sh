@@ -25,7 +25,7 @@ must "its node starts" start_cluster 1
 check "it writes a tree" limit "$TREE" create "$WORK/m1/tree"
 must "the arm64 archive is unpacked" use_archive arm64
 check "its libraries have their notices" has_notices "$WORK/arm64/root"
-launch_node 2 --join "$(address_of 1)"
+launch_node 2 --join "$(address_of 1)" --inotify=false # The emulator cannot start the helper.
 check "its node joins" poll has_voters "$WORK/m2" 2
 [ "$FAILED" = 0 ] || finish
 check "it has the tree" have_same_tree

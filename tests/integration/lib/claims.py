@@ -509,9 +509,6 @@ def refused(a, b):
         fails(errno.ETXTBSY, function, *args)
         assert why.encode() in get(b + "/.error"), get(b + "/.error")
 
-    def put_says_why(mount):
-        assert why in huffctl(75, "put", mount + "/k", "new")
-
     why = name_of(a) + " has mapped the file for writing"
     put(a + "/k", b"old")
     put(a + "/source", b"new")
@@ -534,10 +531,13 @@ def refused(a, b):
         (lock, early[3], "flock", "shared", False),
         (lock, early[4], "flock", "shared"),
         (lock, early[5], "posix", "shared"),
-    )] + [start(put_says_why, mount) for mount in (a, b)]
+    )]
     start(early_pages.__setitem__, 0, 1)(signal.SIGBUS)
     for wait in refused:
         wait()
+    # put takes its reason from .error, which another failed call would overwrite.
+    for mount in (a, b):
+        assert why in huffctl(75, "put", mount + "/k", "new")
     equal(getlk(early[0], "exclusive")[0], fcntl.F_UNLCK)
     pages[0] = ord("O")
     os.chmod(b + "/k", 0o600)

@@ -3,7 +3,7 @@
  * library's huffle_wait() both judge by this list, so that they agree.
  *
  * To add a problem, give it a kind in store/base/problem.h, put it on the list
- * in health.c, and describe it under .health in huffleraft(8).
+ * in health.c, and describe it under .health in huffleraft-status(7).
  *
  * Thread: any.
  */

@@ -90,6 +90,7 @@ const struct subcommand subcommands[] = {
 	{.heading = "Set up a cluster, and look after it:",
 	 .name = "status",
 	 .run = status_show,
+	 .page = "cluster",
 	 .summary = "show the cluster and its members",
 	 .help = "Shows this node's state, the leader, the quorum and the members.\n"
 		 "It needs no quorum, and exits with 0 whatever the state is.\n"
@@ -99,6 +100,7 @@ const struct subcommand subcommands[] = {
 			     "watch: print the status again every second\n"},
 	{.name = "doctor",
 	 .run = doctor_run,
+	 .page = "doctor",
 	 .locate = LOCATE_IN_COMMAND,
 	 .summary = "look for problems and name their remedies",
 	 .help = "Examines the quorum, disks, network, clocks and settings, and gives\n"
@@ -111,6 +113,7 @@ const struct subcommand subcommands[] = {
 	 "metrics: count them for Prometheus, and exit with 0\n"},
 	{.name = "init",
 	 .run = init_run,
+	 .page = "setup",
 	 .summary = "create a cluster, and print its invitation",
 	 .help = "Writes a token and a configuration, creates a cluster of one node,\n"
 		 "starts the service and its daily backup, and prints the line to run on\n"
@@ -121,6 +124,7 @@ const struct subcommand subcommands[] = {
 			  "yes: with --restore, do not ask for confirmation\n"},
 	{.name = "join",
 	 .run = join_run,
+	 .page = "setup",
 	 .excess_error =
 		 "all users can see arguments; give the invitation on standard input",
 	 .summary = "join with the invitation on stdin",
@@ -135,6 +139,7 @@ const struct subcommand subcommands[] = {
 	 "replace: first remove the dead member that has this address\n"},
 	{.name = "invite",
 	 .run = invite_run,
+	 .page = "setup",
 	 .summary = "print the line that adds a machine",
 	 .help = "Prints the line that makes another machine join. It holds the cluster's\n"
 		 "token, so keep it secret. For root and the daemon's user.\n"
@@ -143,6 +148,7 @@ const struct subcommand subcommands[] = {
 	 .options = ANY_NODE},
 	{.name = "leave",
 	 .run = leave_run,
+	 .page = "setup",
 	 .summary = "take this machine out, and delete its data",
 	 .help = "Removes this member, stops its service, and deletes its data, token and\n"
 		 "configuration. It says what it will do, and asks. Without --force, it\n"
@@ -156,6 +162,7 @@ const struct subcommand subcommands[] = {
 		 "force: leave even if a quorum, files or locks are lost\n" YES},
 	{.name = "config",
 	 .run = config_show,
+	 .page = "cluster",
 	 .has_subcommands = true,
 	 .summary = "show, set or unset the cluster's settings",
 	 .help = "Shows the value of each setting, and whether it is stored in the cluster,\n"
@@ -166,6 +173,7 @@ const struct subcommand subcommands[] = {
 	{.name = "config set",
 	 .operand = "NAME VALUE",
 	 .run = config_set,
+	 .page = "cluster",
 	 .help = "Stores quota-bytes, max-inodes, max-value-bytes, history-retention,\n"
 		 "history-bytes, session-timeout, read-mode or without-quorum for all members,\n"
 		 "at once. Asks before history is lost. For root and the daemon's user.\n"
@@ -175,6 +183,7 @@ const struct subcommand subcommands[] = {
 	{.name = "config unset",
 	 .operand = "NAME",
 	 .run = config_unset,
+	 .page = "cluster",
 	 .help = "Removes a stored setting. Asks first for history-retention or history-bytes.\n"
 		 "\n"
 		 "  # huffctl config unset quota-bytes\n",
@@ -183,6 +192,7 @@ const struct subcommand subcommands[] = {
 	 .name = "log",
 	 .operand = "[PATH]",
 	 .run = log_run,
+	 .page = "history",
 	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "list who changed what, newest first",
 	 .help = "Lists the revision, time, node, user, operation and path of each change\n"
@@ -201,6 +211,7 @@ const struct subcommand subcommands[] = {
 	{.name = "undo",
 	 .operand = "PATH [RANGE]",
 	 .run = undo_run,
+	 .page = "history",
 	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "reverse some changes, and keep later ones",
 	 .help = "Lists what reverses the changes of PATH in RANGE, asks, and applies that.\n"
@@ -218,6 +229,7 @@ const struct subcommand subcommands[] = {
 	{.name = "revert",
 	 .operand = "PATH",
 	 .run = revert_run,
+	 .page = "history",
 	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "make a file or directory as it was at one time",
 	 .help = "Lists the changes that make PATH as it was, asks, and applies them. That\n"
@@ -232,6 +244,7 @@ const struct subcommand subcommands[] = {
 	{.name = "snapshot save",
 	 .operand = "FILE",
 	 .run = snapshot_save,
+	 .page = "backup",
 	 .summary = "save, rotate, verify, export or restore backups",
 	 .help = "Writes a verified backup of the whole tree to FILE, or with - to\n"
 		 "standard output. It needs a quorum, and root or the daemon's user.\n"
@@ -241,6 +254,7 @@ const struct subcommand subcommands[] = {
 	{.name = "snapshot rotate",
 	 .operand = "DIR",
 	 .run = snapshot_rotate,
+	 .page = "backup",
 	 .help = "Saves a backup in DIR, and then deletes the oldest ones that it has\n"
 		 "saved there for this cluster. huffleraft-backup.timer runs it daily.\n"
 		 "\n"
@@ -249,6 +263,7 @@ const struct subcommand subcommands[] = {
 	{.name = "snapshot verify",
 	 .operand = "FILE",
 	 .run = snapshot_verify,
+	 .page = "backup",
 	 .help = "Verifies all checksums of a backup, and prints its cluster, index,\n"
 		 "time and size. A FILE of - is standard input.\n"
 		 "\n"
@@ -257,6 +272,7 @@ const struct subcommand subcommands[] = {
 	{.name = "snapshot export",
 	 .operand = "FILE [PATH]",
 	 .run = snapshot_export,
+	 .page = "backup",
 	 .help = "Writes the files of a backup as a tar archive. PATH selects a file or\n"
 		 "directory, from the root of the tree. $TMPDIR, or else /tmp or /var/tmp,\n"
 		 "needs space for the whole backup.\n"
@@ -266,6 +282,7 @@ const struct subcommand subcommands[] = {
 	{.name = "snapshot restore",
 	 .operand = "FILE",
 	 .run = snapshot_restore,
+	 .page = "backup",
 	 .locate = LOCATE_NAMED_DATA_DIR,
 	 .no_node_hint = "; on a new machine, use huffctl init --restore FILE",
 	 .help = "Creates a new cluster of one node from a backup. DIR must be missing\n"
@@ -276,6 +293,7 @@ const struct subcommand subcommands[] = {
 	 .options = "data-dir: the data directory to create\n"},
 	{.name = "history forget",
 	 .run = forget_run,
+	 .page = "history",
 	 .summary = "forget the past on all members",
 	 .help = "Removes the history before WHEN from all members, irreversibly and without\n"
 		 "asking. It wipes no disk, and refuses while an older named point exists. WHEN\n"
@@ -288,6 +306,7 @@ const struct subcommand subcommands[] = {
 	 .name = "import",
 	 .operand = "SOURCE DIR",
 	 .run = import_run,
+	 .page = "import",
 	 .locate = LOCATE_BY_SECOND_OPERAND,
 	 .summary = "copy a directory or an archive into the mount",
 	 .help = "Makes DIR in the mount match the directory SOURCE, or with - a tar\n"
@@ -302,6 +321,7 @@ const struct subcommand subcommands[] = {
 	{.name = "deploy add",
 	 .operand = "SOURCE DIR",
 	 .run = deploy_add,
+	 .page = "deploy",
 	 .summary = "give a service a checked local copy of a directory",
 	 .help = "Copies SOURCE from the mount to the local DIR, and enables a unit that applies\n"
 		 "each change which the check accepts. A change whose reload fails is taken back.\n"
@@ -313,6 +333,7 @@ const struct subcommand subcommands[] = {
 	 .options = DEPLOY YES},
 	{.name = "deploy status",
 	 .run = deploy_status,
+	 .page = "deploy",
 	 .help = "Shows the deployments of all members, with local edits and saved copies. It\n"
 		 "waits for those that are behind, and exits with 1 unless all are ok. For root.\n"
 		 "\n"
@@ -322,6 +343,7 @@ const struct subcommand subcommands[] = {
 	{.name = "deploy remove",
 	 .operand = "DIR",
 	 .run = deploy_remove,
+	 .page = "deploy",
 	 .locate = LOCATE_IN_COMMAND,
 	 .help = "Ends a deployment on this machine. DIR keeps its files. For root.\n"
 		 "\n"
@@ -330,6 +352,7 @@ const struct subcommand subcommands[] = {
 	{.name = "deploy run",
 	 .operand = "SOURCE DIR",
 	 .run = deploy_run,
+	 .page = "deploy",
 	 .help = "Keeps DIR up to date in the foreground, as the unit of deploy add does.\n"
 		 "It does not ask before it replaces files. For root.\n"
 		 "\n"
@@ -339,6 +362,7 @@ const struct subcommand subcommands[] = {
 	{.name = "watch",
 	 .operand = "[PATH]",
 	 .run = watch_run,
+	 .page = "keys",
 	 .locate = LOCATE_BY_OPERAND,
 	 .has_command = true,
 	 .summary = "print changes, and run a command after them",
@@ -354,6 +378,7 @@ const struct subcommand subcommands[] = {
 	{.name = "lock",
 	 .operand = "FILE",
 	 .run = lock_run,
+	 .page = "lock",
 	 .needs_command = true,
 	 .locate = LOCATE_BY_OPERAND,
 	 .has_command = true,
@@ -370,6 +395,7 @@ const struct subcommand subcommands[] = {
 		 "busy-status: for a held lock, exit silently with N instead of 75\n" MOUNT},
 	{.name = "locks",
 	 .run = status_list_locks,
+	 .page = "lock",
 	 .summary = "list who holds and who waits for locks",
 	 .help = "Lists the file locks of all machines. A file's holders come before\n"
 		 "its waiters. Only root and the daemon's user see paths.\n"
@@ -379,6 +405,7 @@ const struct subcommand subcommands[] = {
 	{.name = "get",
 	 .operand = "PATH",
 	 .run = get_run,
+	 .page = "keys",
 	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "print a file's value and revision, or a directory's keys",
 	 .help = "Prints a file's value, and on standard error the revision of that\n"
@@ -395,6 +422,7 @@ const struct subcommand subcommands[] = {
 	{.name = "put",
 	 .operand = "PATH [VALUE]",
 	 .run = transaction_put,
+	 .page = "keys",
 	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "store a value in a file, atomically",
 	 .help = "Stores exactly VALUE, or else standard input, and creates missing parent\n"
@@ -410,6 +438,7 @@ const struct subcommand subcommands[] = {
 	{.name = "delete",
 	 .operand = "PATH",
 	 .run = transaction_delete,
+	 .page = "keys",
 	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "remove a file",
 	 .help = "Removes a file, but no directory. Outside a mount, a PATH such as\n"
@@ -420,11 +449,12 @@ const struct subcommand subcommands[] = {
 	 .options = "if-rev: only if the file has this revision\n" MOUNT},
 	{.name = "txn",
 	 .run = transaction_run,
+	 .page = "keys",
 	 .locate = LOCATE_BY_OPERAND,
 	 .summary = "apply the JSON transaction on stdin",
 	 .help = "Compares files, and then puts and deletes several as one change.\n"
 		 "Paths start at the mount's root. Exits with 7 if a comparison fails.\n"
-		 "For root and the daemon's user; see .txn in huffleraft(8).\n"
+		 "For root and the daemon's user; see .txn in huffleraft-control(7).\n"
 		 "\n"
 		 "  # echo '{\"compare\": [{\"path\": \"a\", \"value\": \"blue\"}],\n"
 		 "           \"put\": [{\"path\": \"a\", \"value\": \"green\"}]}' | huffctl txn\n",
@@ -432,6 +462,7 @@ const struct subcommand subcommands[] = {
 	{.heading = "Maintain and repair:",
 	 .name = "member list",
 	 .run = status_list_members,
+	 .page = "cluster",
 	 .summary = "list, add, remove or promote members",
 	 .help = "Lists the members as this node sees them. LAG is the number of the\n"
 		 "leader's log entries that a member lacks.\n"
@@ -441,6 +472,7 @@ const struct subcommand subcommands[] = {
 	{.name = "member add",
 	 .operand = "HOST[:PORT]",
 	 .run = member_add,
+	 .page = "cluster",
 	 .help = "Adds a node that is running with an empty data directory, and waits\n"
 		 "until it has caught up. Interrupting huffctl does not cancel that.\n"
 		 "\n"
@@ -449,6 +481,7 @@ const struct subcommand subcommands[] = {
 	{.name = "member remove",
 	 .operand = "MEMBER",
 	 .run = member_remove,
+	 .page = "cluster",
 	 .help = "Removes a member, unless the others would have no quorum. MEMBER is\n"
 		 "an address, a name or an ID, and need not be running.\n"
 		 "\n"
@@ -457,6 +490,7 @@ const struct subcommand subcommands[] = {
 	{.name = "member promote",
 	 .operand = "MEMBER",
 	 .run = member_promote,
+	 .page = "cluster",
 	 .help = "Makes a learner a voter. MEMBER is an address, a name or an ID.\n"
 		 "\n"
 		 "  # huffctl member promote n4\n",
@@ -464,6 +498,7 @@ const struct subcommand subcommands[] = {
 	{.name = "leader",
 	 .operand = "[MEMBER]",
 	 .run = member_leader,
+	 .page = "cluster",
 	 .summary = "show the leader, or transfer leadership",
 	 .help = "Prints the leader's name and address. With MEMBER, which is an\n"
 		 "address, a name or an ID, transfers leadership to that voter.\n"
@@ -473,6 +508,7 @@ const struct subcommand subcommands[] = {
 	{.name = "reload",
 	 .operand = "[PID]",
 	 .run = reload_run,
+	 .page = "cluster",
 	 .locate = LOCATE_IN_COMMAND,
 	 .summary = "switch to the installed program and settings",
 	 .help = "Switches a node that runs with --keep-mount to the installed program and\n"
@@ -483,6 +519,7 @@ const struct subcommand subcommands[] = {
 	 .options = ANY_NODE},
 	{.name = "upgrade finish",
 	 .run = member_finish_upgrade,
+	 .page = "cluster",
 	 .summary = "finish an upgrade, irreversibly",
 	 .help = "Raises the cluster version to the newest one. All members must be\n"
 		 "running and support it. Afterwards, no node can be downgraded.\n"
@@ -491,6 +528,7 @@ const struct subcommand subcommands[] = {
 	 .options = MOUNT},
 	{.name = "check",
 	 .run = tree_check_run,
+	 .page = "cluster",
 	 .summary = "compare the members, or check a stopped node",
 	 .help = "Makes every member hash its tree at one revision, while writes go on.\n"
 		 "Exits with 4 if a member differs, and with 75 if one does not answer.\n"
@@ -500,6 +538,7 @@ const struct subcommand subcommands[] = {
 	 .options = "cluster: compare the running members\n" MOUNT},
 	{.name = "check",
 	 .run = inspect_check,
+	 .page = "repair",
 	 .help = "Checks that the records of a stopped node's database agree with each\n"
 		 "other. Changes nothing, and exits with 4 if it has findings.\n"
 		 "For running nodes, see huffctl help check --cluster.\n"
@@ -508,6 +547,7 @@ const struct subcommand subcommands[] = {
 	 .options = DATA_DIR},
 	{.name = "verify",
 	 .run = inspect_verify,
+	 .page = "repair",
 	 .summary = "verify the checksums of a stopped node",
 	 .help = "Verifies the checksums of a stopped node's vote, Raft log and database.\n"
 		 "Changes nothing, and exits with 4 if a file is corrupt.\n"
@@ -516,6 +556,7 @@ const struct subcommand subcommands[] = {
 	 .options = DATA_DIR},
 	{.name = "export",
 	 .run = export_run,
+	 .page = "repair",
 	 .summary = "write a stopped node's files as a tar archive",
 	 .help = "Writes a stopped node's tree as a tar archive, including the changes\n"
 		 "that are only in its Raft log. It needs no other node.\n"
@@ -524,6 +565,7 @@ const struct subcommand subcommands[] = {
 	 .options = DATA_DIR},
 	{.name = "recover",
 	 .run = recover_run,
+	 .page = "repair",
 	 .locate = LOCATE_NAMED_DATA_DIR,
 	 .summary = "make a stopped node a new cluster of one",
 	 .help = "Makes a stopped node a new cluster of one, after a majority of the\n"
@@ -534,6 +576,7 @@ const struct subcommand subcommands[] = {
 	 .options = DATA_DIR YES},
 	{.name = "dump",
 	 .run = inspect_dump,
+	 .page = "repair",
 	 .summary = "print a stopped node's records as text",
 	 .help = "Prints each record of a stopped node's database in hexadecimal.\n"
 		 "Nodes that have applied the same entries print the same output.\n"

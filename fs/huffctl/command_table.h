@@ -55,6 +55,7 @@ struct subcommand {
 	const char *name;    /* One or two words. */
 	const char *operand; /* "FILE", "[MEMBER]", "FILE [PATH]" or NULL. */
 	int (*run)(const struct arguments *args); /* Returns the exit status. */
+	const char *page; /* Its man page is huffctl-PAGE(1). */
 	enum locate locate;
 	bool has_command; /* The words after "--" are a program. */
 	bool needs_command;

@@ -81,6 +81,7 @@ void help_explain(const struct subcommand *c)
 			     OPTION_WIDTH - (int)len, value_names[o->kind],
 			     (int)strcspn(text, "\n"), text);
 	}
+	(void)printf("\nSee huffctl-%s(1).\n", c->page);
 }
 
 void help_explain_group(const char *word)

@@ -19,7 +19,7 @@
 
 #include "store/base/thread.h"
 
-/* huffleraft(8) lists the sizes of the pools. */
+/* huffleraft-limits(7) lists the sizes of the pools. */
 enum share_kind {
 	SHARE_HANDLES,     /* Open files. A directory counts as two. */
 	SHARE_LOCK_OWNERS, /* Pairs of a handle and an owner that used it. */

@@ -1,4 +1,4 @@
-/* The kinds of problems; see problem.h. huffleraft(8) lists the keywords. */
+/* The kinds of problems; see problem.h. huffleraft-status(7) lists them. */
 #include "store/base/problem.h"
 
 #include <stdarg.h>
@@ -7,7 +7,8 @@
 
 #include "store/store.h"
 
-#define READ_LOG  "read the daemon's log, and see .health in huffleraft(8)"
+#define READ_LOG                                                               \
+	"read the daemon's log, and see .health in huffleraft-status(7)"
 #define WAIT      "wait; if this lasts, read the daemon's log"
 #define RECONNECT "start or reconnect the unreachable voters"
 #define REPLACE   "run huffctl leave --force, and then huffctl join --replace"

@@ -25,7 +25,7 @@ enum {
 /* With a revision after it, the attribute that waits; see fs/ops/wait.h. */
 #define EVENT_WAIT_XATTR "user.huffleraft.wait."
 
-/* The request that narrows .ctl/watch, and its notice; see huffleraft(8). */
+/* Narrowing .ctl/watch, and its notice; see huffleraft-control(7). */
 #define EVENT_LINE_ONLY    "only "
 #define EVENT_LINE_SKIPPED "skipped"
 

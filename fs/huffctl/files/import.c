@@ -38,8 +38,8 @@ static int check_plan(const struct arguments *args, const struct plan *plan,
 		return FAIL_WITH(
 			-EFBIG, err, ERR_EXIT_FAILURE,
 			"not applied: --atomic is limited to %d edits and 1 MiB, "
-			"which these %" PRIu64 " edits exceed; huffctl(1) "
-			"shows how to switch a larger tree",
+			"which these %" PRIu64 " edits exceed; "
+			"huffctl-import(1) shows how to switch a larger tree",
 			TRANSACTION_STEPS_MAX, plan->totals.edits);
 	}
 	return 0;

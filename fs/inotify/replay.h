@@ -5,7 +5,7 @@
  * The store may have changed again since the event. A call that no longer fits
  * is left out, because the later change raises an event for the same path.
  *
- * In these cases the events differ from the table in docs/reference/kernel.md:
+ * In these cases the events differ, which docs/reference/kernel.md sums up:
  *
  * - A name that is deleted or renamed, and at once recreated, may report only
  *   the creation.

@@ -26,8 +26,7 @@ enum finding { FOUND_NOTHING, FOUND_BACKLOG, FOUND_OUTAGE, FOUND_CHANGE };
 
 struct wait_request {
 	struct request base;
-	uint64_t
-		revision; /* No event up to this one is still to be examined. */
+	uint64_t revision;   /* The events up to this one are examined. */
 	uint64_t give_up_ms; /* 0 until the first FOUND_BACKLOG. */
 	bool is_last_round;
 	enum finding finding;
@@ -114,8 +113,7 @@ static void conclude(struct wait_request *w, enum finding finding)
 	}
 }
 
-/* The watcher has caught up once, so it reads only memory and need not yield.
- */
+/* The watcher has caught up, so it reads only memory and need not yield. */
 static void ready_cb(void *w)
 {
 	enum finding finding;
@@ -282,8 +280,7 @@ void wait_get(fuse_req_t req, uint64_t ino, const char *name, size_t size)
 		return;
 	}
 	r->ino = ino;
-	/* A number that overflows is in the future, and so counts as changed.
-	 */
+	/* A number that overflows is in the future, which gives "changed". */
 	wait_of(r)->revision = strtoull(number, NULL, 10);
 	rv = fs_charge(r, SHARE_WAITS, 1);
 	if (rv != 0) {

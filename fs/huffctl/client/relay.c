@@ -86,8 +86,7 @@ static int await_change(const char *path, uint64_t *revision)
 	return strcmp(word, " quiet") != 0;
 }
 
-/* Returns true if the path has changed under the call, or it was interrupted.
- */
+/* Returns true after a signal, or if the path has changed during the call. */
 static bool is_transient(int rv)
 {
 	return rv == -ENOENT || rv == -ENOTDIR || rv == -ESTALE || rv == -EINTR;

@@ -57,19 +57,30 @@ size_t text_escape(char *out, size_t size, const char *text, size_t len,
 	size_t at = 0;
 
 	for (size_t i = 0; i < len;) {
-		const size_t n = printable_len(bytes + i, len - i);
-		const bool is_special =
-			text[i] == '\\' ||
-			(text[i] == ' ' && (i == 0 || i == len - 1));
-		const bool escapes =
-			n == 0 || (kind == TEXT_NAME && is_special);
+		size_t n;
+		bool is_special;
+		bool escapes;
 
+		/* Most text is plain ASCII, which needs no table. */
+		if (bytes[i] > ' ' && bytes[i] < 0x7f && bytes[i] != '\\' &&
+		    at + 1 < size) {
+			out[at++] = text[i++];
+			continue;
+		}
+		n = printable_len(bytes + i, len - i);
+		is_special = text[i] == '\\' ||
+			     (text[i] == ' ' && (i == 0 || i == len - 1));
+		escapes = n == 0 || (kind == TEXT_NAME && is_special);
 		if (at + (escapes ? TEXT_ESCAPE_LEN : n) >= size) {
 			break;
 		}
 		if (escapes) {
-			at += (size_t)snprintf(out + at, size - at, "\\0%03o",
-					       bytes[i++]);
+			out[at++] = '\\';
+			for (int shift = 9; shift >= 0; shift -= 3) {
+				out[at++] =
+					(char)('0' + (bytes[i] >> shift & 7));
+			}
+			i++;
 		} else {
 			memcpy(out + at, text + i, n);
 			at += n;

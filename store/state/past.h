@@ -16,6 +16,18 @@ static inline struct store_view present_of(const struct store_view *view)
 				   .snapshot = view->snapshot};
 }
 
+/*
+ * Returns true if the view shows an inode of the present, and its contents or
+ * entries, as they are now. They can then be read without the history, which is
+ * several times faster.
+ */
+static inline bool past_is_unchanged(const struct store_view *view,
+				     const struct inode *now)
+{
+	return view->revision == 0 ||
+	       (now->nlink > 0 && now->revision <= view->revision);
+}
+
 /* Like store_get(). Blocks are valid only after past_check_contents(). */
 int past_get(struct store *store, const struct store_view *view,
 	     enum family family, const struct key *key, struct db_value *out);

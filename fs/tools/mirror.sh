@@ -209,7 +209,9 @@ copy_paths() {
 copy_changes() {
 	comm -z -12 "$1/index" "$2/index" >"$2/kept" &&
 		comm -z -13 "$1/index" "$2/index" >"$2/added" || return
-	paths 'f [0-9]+' <"$2/kept" | copy_paths --link-dest "$1/tree" "$1/tree" "$2/tree" || return
+	paths 'd [0-9]+' <"$2/index" | env -C "$2/tree" xargs -0r mkdir -p &&
+		paths 'f [0-9]+' <"$2/kept" | env -C "$1/tree" xargs -0r cp -l --parents -t "$2/tree" ||
+		return
 	# rsync needs all names of a file to link them. It skips those that exist.
 	{ paths '. [0-9]+' <"$2/added" && paths '[^f] [0-9]+|f [2-9]|f [0-9]{2,}' <"$2/kept"; } |
 		copy_paths -H . "$2/tree" || return

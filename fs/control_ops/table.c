@@ -13,6 +13,7 @@
 #include "fs/control_ops/log_file.h"
 #include "fs/control_ops/membership.h"
 #include "fs/control_ops/tree_check.h"
+#include "fs/control_ops/tree_file.h"
 #include "fs/control_ops/txn_file.h"
 #include "fs/control_ops/watch.h"
 
@@ -136,5 +137,6 @@ const struct control_file control_files[] = {
 	{"watch", S_IFREG | 0600, ".ctl", .ops = &watch_ops,
 	 .arg = WATCH_DETAILED},
 	{"frozen", S_IFDIR | 0555, ".ctl", .ops = &frozen_ops},
+	{"tree", S_IFREG | 0600, ".ctl", .ops = &tree_file_ops},
 	{0},
 };

@@ -54,6 +54,7 @@ huffctl_sources = [
   'huffctl/client/relay.c',
   'huffctl/client/spool.c',
   'huffctl/client/stream.c',
+  'huffctl/client/tree.c',
   'huffctl/command_table.c',
   'huffctl/deploy/attempt.c',
   'huffctl/deploy/candidate.c',

@@ -1,8 +1,10 @@
 /*
  * The command get --recursive. An attempt reads .revision, which is its only
- * read barrier, and then walks .stale by descriptors, so that the kernel checks
- * the user's permissions. The result is the tree of that revision if no file or
- * directory turns out to be newer:
+ * read barrier. Root then gets the whole tree from .ctl/tree.
+ *
+ * Other users walk .stale by descriptors, so that the kernel checks their
+ * permissions. The result is the tree of that revision if no file or directory
+ * turns out to be newer:
  *
  *   1. Each change of a file, and each new name, gives it a newer revision.
  *      So a file that is not newer after it was read had that name and value.
@@ -30,6 +32,7 @@
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/client/spool.h"
+#include "fs/huffctl/client/tree.h"
 #include "fs/huffctl/files/get.h"
 #include "fs/huffctl/files/oom_victim.h"
 #include "fs/huffctl/files/small_files.h"
@@ -63,6 +66,7 @@ struct result {
 
 struct walk {
 	struct result *result;
+	const char *top; /* The path of DIRECTORY; "" for the root. */
 	FILE *entries;
 	size_t entries_len;
 	char *value; /* GET_VALUE_MAX + 1 bytes. */
@@ -134,25 +138,6 @@ static int is_wanted(const struct dirent *d)
 	       !(d->d_type == DT_REG && path_is_temporary(d->d_name));
 }
 
-/* Returns a byte of the name, which for a directory ends with a slash. */
-static int byte_at(const struct dirent *d, size_t i)
-{
-	return d->d_name[i] == '\0' && d->d_type == DT_DIR
-		       ? '/'
-		       : (unsigned char)d->d_name[i];
-}
-
-/* Orders the names so that whole paths are sorted by their bytes. */
-static int compare(const struct dirent **a, const struct dirent **b)
-{
-	size_t i = 0;
-
-	while ((*a)->d_name[i] != '\0' && (*a)->d_name[i] == (*b)->d_name[i]) {
-		i++;
-	}
-	return byte_at(*a, i) - byte_at(*b, i);
-}
-
 static int add_directory(struct walk *w, int dir);
 
 /* `small` is NULL unless small_files_read() has tried the file. */
@@ -199,7 +184,7 @@ static int add_child(struct walk *w, int dir, const struct dirent *d,
 static int add_directory(struct walk *w, int dir)
 {
 	struct dirent **list = NULL;
-	const int n = scandirat(dir, ".", &list, is_wanted, compare);
+	const int n = scandirat(dir, ".", &list, is_wanted, NULL);
 	int rv = n < 0 ? -errno : (int)MIN(check_revision(w, dir), 0);
 
 	for (int i = 0; i < n && rv == 0;) {
@@ -280,26 +265,96 @@ static int open_directory(struct walk *w, int root, const char *path)
 	return is_proven ? dir : -ESTALE;
 }
 
-/* Walks `dir`, the result of opening `path`, into the spool, and closes it. */
-static int attempt(struct walk *w, int dir, const char *path)
+/* Discards the entries of an earlier attempt. */
+static int begin_entries(struct walk *w)
 {
-	int rv;
+	(void)stpcpy(w->result->path, w->top);
+	clearerr(w->entries);
+	w->entries_len = 0;
+	return fseek(w->entries, 0, SEEK_SET) == 0 ? 0 : -errno;
+}
 
-	(void)snprintf(w->result->path, PATH_MAX, "%s",
-		       strcmp(path, ".") == 0 ? "" : path);
+static int end_entries(struct walk *w)
+{
+	if (fflush(w->entries) != 0 ||
+	    ftruncate(fileno(w->entries), (off_t)w->entries_len) != 0) {
+		return -errno;
+	}
+	return 0;
+}
+
+/* Walks `dir`, the result of opening w->top, into the spool, and closes it. */
+static int attempt(struct walk *w, int dir)
+{
+	int rv = begin_entries(w);
+
 	if (dir < 0) {
 		return dir;
 	}
-	clearerr(w->entries);
-	w->entries_len = 0;
-	rv = fseek(w->entries, 0, SEEK_SET) == 0 ? add_directory(w, dir)
-						 : -errno;
-	(void)close(dir);
-	if (rv == 0 &&
-	    (fflush(w->entries) != 0 ||
-	     ftruncate(fileno(w->entries), (off_t)w->entries_len) != 0)) {
-		return -errno;
+	if (rv == 0) {
+		rv = add_directory(w, dir);
 	}
+	(void)close(dir);
+	return rv != 0 ? rv : end_entries(w);
+}
+
+static int add_record(struct walk *w, struct tree_stream *tree)
+{
+	const struct tree_record *r = &tree->record;
+	const char *below = tree->path + strlen(w->top[0] == '\0' ? "./" : ".");
+	const size_t len = S_ISREG(r->mode) ? r->size : 0;
+	int rv;
+
+	if (r->path_len == 0) {
+		return S_ISDIR(r->mode) ? 0 : -ENOTDIR;
+	}
+	if (S_ISREG(r->mode) && path_is_temporary(basename(tree->path))) {
+		return 0;
+	}
+	if (strlen(w->top) + strlen(below) >= PATH_MAX) {
+		return -ENAMETOOLONG;
+	}
+	if (S_ISDIR(r->mode)) {
+		return 0;
+	}
+	(void)stpcpy(stpcpy(w->result->path, w->top), below);
+	rv = len > GET_VALUE_MAX ? -EMSGSIZE
+				 : tree_read_value(tree, w->value, len);
+	if (rv != 0) {
+		return rv;
+	}
+	return add_entry(w,
+			 (struct entry){.revision = (int64_t)r->revision,
+					.value_len = (uint32_t)len,
+					.type = IFTODT(r->mode)},
+			 w->value);
+}
+
+/* Errors: -EOPNOTSUPP if the caller must walk. */
+static int attempt_bulk(struct walk *w, const struct mount_call *call)
+{
+	struct tree_stream *tree;
+	int rv;
+
+	/* The mount may be read-only, or its daemon not yet upgraded. */
+	if (geteuid() != 0 || tree_open(&tree, call->mount) != 0) {
+		return -EOPNOTSUPP;
+	}
+	rv = begin_entries(w);
+	if (rv == 0) {
+		rv = tree_request(tree, 0, TREE_READ, call->file);
+	}
+	while (rv == 0 && (rv = tree_next(tree)) > 0) {
+		rv = add_record(w, tree);
+	}
+	if (rv == 0) {
+		w->result->revision = (int64_t)tree->record.revision;
+		rv = end_entries(w);
+	}
+	if (rv != -EMSGSIZE) { /* No other error concerns one file. */
+		(void)stpcpy(w->result->path, w->top);
+	}
+	tree_close(tree);
 	return rv;
 }
 
@@ -322,7 +377,7 @@ static int attempt_frozen(struct walk *w, const struct mount_call *call)
 		return -ESTALE;
 	}
 	w->result->revision = strtoll(text, NULL, 10);
-	rv = attempt(w, dir, call->file);
+	rv = attempt(w, dir);
 	return rv == -EFBIG ? -ESTALE : rv; /* Pruning has dropped a value. */
 }
 
@@ -351,8 +406,11 @@ static int repeat_attempts(struct walk *w, const struct mount_call *call)
 		if (get_is_covered(root)) {
 			return -EXDEV;
 		}
-		rv = attempt(w, open_directory(w, root, call->file),
-			     call->file);
+		rv = attempt_bulk(w, call);
+		if (rv != -EOPNOTSUPP) {
+			continue;
+		}
+		rv = attempt(w, open_directory(w, root, call->file));
 		if (rv == -ESTALE) {
 			rv = attempt_frozen(w, call);
 		}
@@ -364,6 +422,7 @@ static int64_t run_walk(struct mount_call *call)
 {
 	const struct spool *spool = call->ctx;
 	struct walk w = {.result = call->out,
+			 .top = strcmp(call->file, ".") == 0 ? "" : call->file,
 			 .entries = fdopen(spool->fd, "w")};
 	struct rlimit files;
 	int rv;
@@ -384,7 +443,7 @@ static int64_t run_walk(struct mount_call *call)
 	free(w.unreadable);
 	free(w.small);
 	free(w.value);
-	(void)fclose(w.entries); /* attempt() has flushed the result. */
+	(void)fclose(w.entries); /* end_entries() has flushed it. */
 	return rv;
 }
 
@@ -394,9 +453,10 @@ static void print_escaped(const char *text, size_t len, char end)
 {
 	const size_t size = TEXT_ESCAPE_LEN * len + 1;
 	char *escaped = check_malloc(size);
+	const size_t n = text_escape(escaped, size, text, len, TEXT_NAME);
 
-	(void)text_escape(escaped, size, text, len, TEXT_NAME);
-	(void)printf("%s%c", escaped, end);
+	escaped[n] = end;
+	(void)fwrite(escaped, 1, n + 1, stdout);
 	free(escaped);
 }
 
@@ -415,18 +475,59 @@ static void print_object(const struct entry *e, const char *path)
 	json_decref(json);
 }
 
+/* The paths of the spool's entries, sorted by their bytes. */
+struct index {
+	struct index_path {
+		const char *bytes;
+		size_t len;
+	} *paths;
+	size_t n;
+};
+
+static int compare_paths(const void *one, const void *other)
+{
+	const struct index_path *a = one;
+	const struct index_path *b = other;
+	const int order = memcmp(a->bytes, b->bytes, MIN(a->len, b->len));
+
+	return order != 0 ? order : (int)a->len - (int)b->len;
+}
+
+static struct index sort_entries(const struct spool *spool)
+{
+	struct index index = {0};
+	size_t size = 0;
+	struct entry e;
+
+	for (uint64_t at = 0; at < spool->len;
+	     at += sizeof(e) + e.path_len + e.value_len) {
+		memcpy(&e, spool->data + at, sizeof(e));
+		check_grow((void **)&index.paths, index.n, &size,
+			   sizeof(*index.paths));
+		index.paths[index.n++] = (struct index_path){
+			spool->data + at + sizeof(e), e.path_len};
+	}
+	if (index.n > 1) {
+		qsort(index.paths, index.n, sizeof(*index.paths),
+		      compare_paths);
+	}
+	return index;
+}
+
 /* Prints either the keys or the other entries. Returns the number omitted. */
-static size_t print_entries(const struct spool *spool, bool json, bool keys)
+static size_t print_entries(const struct index *index, bool json, bool keys)
 {
 	const char *separator = "";
 	size_t left = 0;
 	struct entry e;
 
-	for (uint64_t at = 0; at < spool->len;
-	     at += sizeof(e) + e.path_len + e.value_len) {
-		const char *path = spool->data + at + sizeof(e);
+	for (size_t i = 0; i < index->n; i++) {
+		const char *path = index->paths[i].bytes;
 
-		memcpy(&e, spool->data + at, sizeof(e));
+		/* The entries may lie in any order. */
+		__builtin_prefetch(
+			index->paths[MIN(i + 4, index->n - 1)].bytes);
+		memcpy(&e, path - sizeof(e), sizeof(e));
 		if ((e.type == DT_REG) != keys) {
 			left++;
 		} else if (json) {
@@ -446,7 +547,7 @@ static size_t print_entries(const struct spool *spool, bool json, bool keys)
 	return left;
 }
 
-static void print_json(const struct spool *spool, const char *path,
+static void print_json(const struct index *index, const char *path,
 		       int64_t revision)
 {
 	json_t *head = json_pack("{s:I}", "revision", (json_int_t)revision);
@@ -456,9 +557,9 @@ static void print_json(const struct spool *spool, const char *path,
 	output_json_part(head, JSON_EMBED);
 	json_decref(head);
 	(void)fputs(",\"files\":[", stdout);
-	if (print_entries(spool, true, true) > 0) {
+	if (print_entries(index, true, true) > 0) {
 		(void)fputs("],\"skipped\":[", stdout);
-		(void)print_entries(spool, true, false);
+		(void)print_entries(index, true, false);
 	}
 	(void)puts("]}");
 }
@@ -467,6 +568,7 @@ void get_tree(const struct arguments *args)
 {
 	struct result result = {0};
 	struct spool spool;
+	struct index index;
 	struct mount_call call = {.mount = args->mount,
 				  .file = args->path,
 				  .run = run_walk,
@@ -494,11 +596,13 @@ void get_tree(const struct arguments *args)
 			  : result.path,
 		  rv);
 	get_check(args->path, spool_map(&spool));
+	index = sort_entries(&spool);
 	if (args->json) {
-		print_json(&spool, args->path, result.revision);
+		print_json(&index, args->path, result.revision);
 	} else {
 		get_note_revision(args, result.revision);
-		(void)print_entries(&spool, false, false);
-		(void)print_entries(&spool, false, true);
+		(void)print_entries(&index, false, false);
+		(void)print_entries(&index, false, true);
 	}
+	free(index.paths);
 }

@@ -1,0 +1,45 @@
+/*
+ * Reads .ctl/tree, which is only for root; fs/control_ops/tree_file.h has the
+ * requests and their errors. The functions return a negative errno after an
+ * error, and have no time limit.
+ */
+#pragma once
+
+#include <limits.h>
+#include <stddef.h>
+
+#include "fs/config/tree_record.h"
+
+#define TREE_FILE ".ctl/tree"
+
+struct tree_stream {
+	struct tree_record record; /* The current one. */
+	char path[PATH_MAX + 2];   /* Its path: "." or "./NAME...". */
+
+	/* Private. */
+	int fd;
+	uint64_t value_left;
+	size_t at;
+	size_t len;
+	char buffer[TREE_READ_BYTES];
+};
+
+/*
+ * Errors: -ENOENT the daemon is of an older release; those of open(2).
+ * Owns: the caller, until tree_close().
+ */
+int tree_open(struct tree_stream **out, const char *mount);
+void tree_close(struct tree_stream *stream);
+
+/* Begins a request, and abandons the last. `op` is TREE_LIST or the like. */
+int tree_request(struct tree_stream *stream, uint64_t revision, const char *op,
+		 const char *path);
+
+/*
+ * Returns 1 at the next record, and skips what is left of the last value.
+ * Returns 0 once the tree is complete. record.revision is then the tree's.
+ */
+int tree_next(struct tree_stream *stream);
+
+/* Reads the next `len` bytes of the current value. */
+int tree_read_value(struct tree_stream *stream, void *buf, size_t len);

@@ -18,6 +18,9 @@ enum {
 	CLAIM_MAX = TEXT_ESCAPE_LEN * EVENT_CLAIM_MAX + 1,
 	/* Limits the time for which one READ occupies a thread. */
 	REPLY_BYTES_MAX = 32 * 1024,
+	/* An attempt to skip reads one record for so many unselected events. */
+	EVENTS_PER_RECORD = 8,
+	RECORDS_MAX = 128 * 1024,
 };
 
 struct log_reader {
@@ -27,6 +30,12 @@ struct log_reader {
 	size_t len;        /* Of `line`. */
 	size_t copied;     /* The part of it that was read. */
 	char line[CLAIM_MAX + PREFIX_MAX + EVENT_LINE_MAX];
+
+	/* A reload loses the selection, which only saves time. */
+	char selected[EVENT_LINE_SELECTED_MAX][EVENT_PATH_MAX + 1];
+	unsigned selected_n;
+	uint64_t whole_to;     /* No event up to this revision is skipped. */
+	uint64_t unselected_n; /* The events since the last selected one. */
 };
 
 static char type_letter(uint32_t type)
@@ -43,6 +52,48 @@ static char type_letter(uint32_t type)
 	default:
 		return 'f';
 	}
+}
+
+static bool is_selected(const struct log_reader *reader, const struct event *e)
+{
+	for (unsigned i = 0; i < reader->selected_n; i++) {
+		if (event_affects(e, reader->selected[i],
+				  strlen(reader->selected[i]))) {
+			return true;
+		}
+	}
+	return reader->selected_n == 0 || e->revision <= reader->whole_to;
+}
+
+/*
+ * Counts the unselected events in a row. Whenever their number has doubled, it
+ * tries to skip the rest of them, so failed attempts add little to the cost.
+ */
+static int skip_if_quiet(struct log_reader *reader, struct history *history,
+			 const struct history_event *e)
+{
+	const uint64_t n =
+		is_selected(reader, &e->event) ? 0 : reader->unselected_n + 1;
+	uint64_t since = reader->whole_to;
+	int rv = 0;
+
+	reader->unselected_n = n;
+	if (n < EVENT_LINE_CONTEXT || !powerof2(n)) {
+		return 0;
+	}
+	for (unsigned i = 0; rv == 0 && i < reader->selected_n; i++) {
+		rv = history_find_quiet(history, e->last, reader->selected[i],
+					MIN(n / EVENTS_PER_RECORD, RECORDS_MAX),
+					&since);
+	}
+	if (rv == 0 && since + EVENT_LINE_CONTEXT < reader->revision) {
+		rv = history_find_later(history, since, EVENT_LINE_CONTEXT,
+					&since);
+		if (rv == 0) {
+			reader->revision = MIN(reader->revision, since);
+		}
+	}
+	return rv == -ENODATA ? 0 : rv;
 }
 
 /* Errors: -ENODATA at the end. */
@@ -83,7 +134,7 @@ static int next_line(struct log_reader *reader, struct history *history,
 					: event_op_name(e.event.op),
 		path, e.event.path_len);
 	reader->copied = 0;
-	return 0;
+	return skip_if_quiet(reader, history, &e);
 }
 
 /* Fills r->bytes, and returns their number. */
@@ -131,6 +182,46 @@ static void log_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
 	}
 	mutex_unlock(&reader->lock);
 	reply_data(r, (int)MIN(n, 0), (const char *)r->bytes, (size_t)n);
+}
+
+/* Replaces the selection. After an error, there is none. */
+static int select_paths(struct log_reader *reader, const char *buf, size_t size)
+{
+	struct event_line line;
+	unsigned n = 0;
+
+	reader->selected_n = 0;
+	for (size_t at = 0, len; at < size; at += len) {
+		const char *end = memchr(buf + at, '\n', size - at);
+
+		len = end != NULL ? (size_t)(end + 1 - (buf + at)) : 0;
+		if (n == EVENT_LINE_SELECTED_MAX ||
+		    event_line_parse(buf + at, len, &line) != 0 ||
+		    strcmp(line.op, EVENT_LINE_SELECT) != 0) {
+			return -EINVAL;
+		}
+		memcpy(reader->selected[n++], line.path,
+		       line.event.path_len + 1);
+		reader->whole_to = MAX(reader->whole_to, line.event.revision);
+	}
+	reader->selected_n = n;
+	return 0;
+}
+
+static void log_write(fuse_req_t req, uint64_t ino, const char *buf,
+		      size_t size, struct handle *handle)
+{
+	struct log_reader *reader = handle->state;
+	int rv;
+
+	mutex_lock(&reader->lock);
+	rv = select_paths(reader, buf, size);
+	mutex_unlock(&reader->lock);
+	if (rv != 0) {
+		request_reject(req, VERB_WRITE, ino, NULL, rv);
+	} else {
+		(void)fuse_reply_write(count_success(req), size);
+	}
 }
 
 static struct log_reader *reader_new(uint64_t revision)
@@ -190,6 +281,7 @@ const struct control_ops log_file_ops = {
 	.open = log_open_after_barrier,
 	.passes_barrier = true,
 	.read = log_read,
+	.write = log_write,
 	.release = log_release,
 	.save = log_save,
 	.restore = log_restore,

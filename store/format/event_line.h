@@ -29,6 +29,13 @@ enum {
 #define EVENT_LINE_ONLY    "only "
 #define EVENT_LINE_SKIPPED "skipped"
 
+/*
+ * The OP with which a reader of .ctl/events selects a path, how many it may
+ * select, and how many other events it gets on each side of a selected one.
+ */
+#define EVENT_LINE_SELECT "select"
+enum { EVENT_LINE_SELECTED_MAX = 3, EVENT_LINE_CONTEXT = 2048 };
+
 struct event_line {
 	/*
 	 * The revision, op and path; the path points to `path`. The op is 0 for

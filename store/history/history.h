@@ -107,6 +107,23 @@ int history_event_from(struct history *history, uint64_t revision,
 		       struct history_event *out);
 
 /*
+ * Finds out how long `path` had been quiet in the kept tree `tree`. Raises
+ * *since to a revision after which, up to `tree`, no kept event affects the
+ * path as event_affects() defines it, apart from those at an unknown path. If
+ * it would have to read more than `budget` records, that revision is `tree`.
+ * The path must not be the root.
+ */
+int history_find_quiet(struct history *history, uint64_t tree, const char *path,
+		       uint64_t budget, uint64_t *since) OFF_LOOP;
+
+/*
+ * Finds the end of the command that has the nth kept event after the command of
+ * `revision`. Errors: -ENODATA there are fewer events.
+ */
+int history_find_later(struct history *history, uint64_t revision, unsigned n,
+		       uint64_t *out) OFF_LOOP;
+
+/*
  * Opens a read view of a revision that one of the functions above has found,
  * for store_view_close(). It has inodes, names, contents and attributes.
  * store_read() fails with -EFBIG for a file whose contents are not kept.

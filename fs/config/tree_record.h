@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 /* The OP of a request, which selects the values that it returns. */
+#define TREE_STAT  "stat"  /* None, and no record below the top. */
 #define TREE_LIST  "list"  /* None. */
 #define TREE_SMALL "small" /* Those of up to TREE_SMALL_BYTES. */
 #define TREE_READ  "read"  /* All. */

@@ -34,6 +34,7 @@ struct tree_reader {
 	uint64_t used_ms;
 	uint64_t revision;
 	uint64_t value_max;
+	uint64_t records_left;
 
 	/* The current record, with its value if that was at hand. */
 	uint8_t head[HEAD_MAX];
@@ -126,7 +127,8 @@ static int begin_record(struct tree_reader *t, const struct subtree_entry *e)
 static int next_record(struct tree_reader *t)
 {
 	struct subtree_entry entry;
-	const int rv = subtree_next(t->tree, &entry);
+	const int rv =
+		t->records_left-- > 0 ? subtree_next(t->tree, &entry) : 0;
 
 	if (rv == 0) {
 		end_request(t, 0);
@@ -230,7 +232,8 @@ static int begin_request(struct tree_reader *t, const char *buf, size_t size)
 	if (event_line_parse(buf, size, &line) != 0) {
 		return -EINVAL;
 	}
-	if (strcmp(line.op, TREE_LIST) == 0) {
+	t->records_left = strcmp(line.op, TREE_STAT) == 0 ? 1 : UINT64_MAX;
+	if (t->records_left == 1 || strcmp(line.op, TREE_LIST) == 0) {
 		t->value_max = 0;
 	} else if (strcmp(line.op, TREE_SMALL) == 0) {
 		t->value_max = TREE_SMALL_BYTES;

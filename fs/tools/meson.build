@@ -64,6 +64,7 @@ huffctl_sources = [
   'huffctl/deploy/list.c',
   'huffctl/deploy/notes.c',
   'huffctl/deploy/place.c',
+  'huffctl/deploy/reader.c',
   'huffctl/deploy/reload.c',
   'huffctl/deploy/reports.c',
   'huffctl/deploy/rollback.c',

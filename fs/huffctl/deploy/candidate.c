@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "fs/huffctl/client/below.h"
@@ -64,18 +65,30 @@ static bool copy_listed(const struct list *local, struct item *it,
 	return is_copied;
 }
 
-/* Deletes each file of an earlier candidate that differs from the directory. */
+/*
+ * Deletes each file of an earlier candidate that differs from the directory.
+ * This copies nothing, so it needs no open_listed().
+ */
 static void trim_candidate(const struct list *local)
 {
-	const struct list old = list_scan(
-		path_open(".", WORK_CANDIDATE, O_RDONLY), "the candidate");
+	const struct list old =
+		list_scan(path_open(".", WORK_CANDIDATE, O_RDONLY),
+			  "the candidate", LIST_TYPES);
+	struct parent in_local = {.root = local->fd};
+	struct parent in_old = {.root = old.fd};
 	char path[PATH_MAX];
 
 	LIST_EACH (it, &old) {
 		struct item *wanted = list_find(local, it->path);
+		const char *name;
+		const int parent =
+			item_enter_parent(&in_local, it->path, &name);
 
-		if (wanted != NULL && copy_listed(local, wanted, NULL) &&
-		    item_is_at(wanted, old.fd)) {
+		if (wanted != NULL && parent >= 0 &&
+		    item_copy_local(wanted, parent, NULL) &&
+		    item_is_in(wanted,
+			       item_enter_parent(&in_old, it->path, &name))) {
+			wanted->is_copied = true;
 			continue;
 		}
 		(void)snprintf(path, sizeof(path), WORK_CANDIDATE "%s",
@@ -105,8 +118,11 @@ static void copy_if_missing(const struct list *local, struct item *it,
 	(void)close(parent);
 }
 
-/* Copies the directory, and applies the staged changes to that copy. */
-static void build_candidate(const struct deployment *d,
+/*
+ * Copies the directory, and applies the staged changes to that copy. Returns
+ * whether it is large enough to be kept.
+ */
+static bool build_candidate(const struct deployment *d,
 			    const struct list *local)
 {
 	struct switching s = {.next = list_load(WORK_STAGED_LIST),
@@ -127,9 +143,12 @@ static void build_candidate(const struct deployment *d,
 	s.root = step_must_syscall(open(WORK_CANDIDATE, O_RDONLY | O_CLOEXEC),
 				   "write to", d->work);
 	LIST_EACH (it, local) {
-		copy_if_missing(local, it, s.root);
+		if (!it->is_copied) {
+			copy_if_missing(local, it, s.root);
+		}
 	}
 	switch_apply(&s);
+	return MAX(local->n, s.next.n) >= REUSED_FILES_MIN;
 }
 
 void candidate_check(void *deployment)
@@ -137,14 +156,15 @@ void candidate_check(void *deployment)
 	const struct deployment *d = deployment;
 	struct list local;
 	struct err err;
+	bool is_large;
 	bool passes;
 
 	if (d->check[0] == '\0') {
 		remove_tree(WORK_CANDIDATE);
 		return;
 	}
-	local = place_scan(d);
-	build_candidate(d, &local);
+	local = place_scan(d, LIST_TYPES);
+	is_large = build_candidate(d, &local);
 	if (local.n == 0) {
 		/* The candidate needs the directory as its mount point. */
 		step_must_syscall(mkdir(d->directory, 0700), "create",
@@ -154,7 +174,7 @@ void candidate_check(void *deployment)
 	if (local.n == 0) {
 		(void)rmdir(d->directory);
 	}
-	if (local.n < REUSED_FILES_MIN) {
+	if (!is_large) {
 		remove_tree(WORK_CANDIDATE);
 	}
 	if (!passes) {

@@ -2,7 +2,7 @@
  * A deployment keeps a local directory up to date with a source in the mount.
  * Its files are in a work directory beside it, which only root can enter:
  *
- *   .rev/N/nginx --stage--> /etc/.nginx.deploy/stage --switch--> /etc/nginx
+ *     the source --stage--> /etc/.nginx.deploy/stage --switch--> /etc/nginx
  *                                     |                              |
  *                                     +-----> candidate <------------+
  *                                              (check)
@@ -101,7 +101,7 @@ enum { NOTES_MAX = 8192, RETRIES_MAX = 2 };
 /* What an attempt has found. */
 struct outcome {
 	uint64_t deployed; /* The revision of the base, or 0. */
-	uint64_t seen;     /* The tree in .rev that was read, or 0. */
+	uint64_t seen;     /* The revision that was read, or 0. */
 	uint64_t digest;   /* list_digest() of the source in that tree, or 0. */
 	char problem[ERR_TEXT_MAX]; /* Empty if all is well. */
 	char notes[NOTES_MAX];      /* Lines on local edits and saved copies. */
@@ -163,21 +163,32 @@ int place_lock_service(const struct deployment *d);
 int place_open(const struct deployment *d);
 
 /* Lists the directory, which may be missing. Refuses a deployment inside it. */
-struct list place_scan(const struct deployment *d);
+struct list place_scan(const struct deployment *d, enum list_detail detail);
+
+/* ---- reader.c ---- */
+
+/* Reads the source at one revision. The step's exit closes it. */
+struct reader {
+	const struct path *path;
+	uint64_t revision; /* 0: the node's current tree, at each request. */
+	struct tree_stream *stream;
+};
+
+struct reader reader_open(const struct path *path, uint64_t revision);
+
+/*
+ * Begins a request for a path below the mount, and reads its first record.
+ * Returns 0 or a negative errno.
+ */
+int reader_select(const struct reader *r, const char *op, const char *path);
+
+/* The listing of a missing source is empty. */
+struct list reader_list(const struct reader *r);
 
 /* ---- stage.c ---- */
 
 /* The stamp of a base's item that came from another cluster or source. */
 enum { STAMP_FOREIGN = 0 };
-
-/*
- * Lists the source below `root`, the descriptor of a whole tree. The listing of
- * a missing source is empty.
- */
-struct list stage_list_source(const struct path *source, int root);
-
-/* Returns the descriptor of a tree in .rev, or a negative errno. */
-int stage_open_revision(const char *mount, uint64_t revision);
 
 /* Returns the base, with STAMP_FOREIGN if its cluster or source differs. */
 struct list stage_load_base(const struct list *staged);

@@ -9,6 +9,10 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
+#include "fs/huffctl/client/tree.h"
+
+enum { LIST_PATH_MAX = 1024 };
+
 /* The fields before `path` go into a stored listing as they are; see list.c. */
 struct item {
 	uint64_t mode; /* Includes the file type. */
@@ -23,7 +27,8 @@ struct item {
 	uint64_t revision;
 	uint64_t is_due;
 
-	char *path; /* "." or "./NAME...". */
+	char *path;     /* "." or "./NAME...". */
+	bool is_copied; /* This step has its copy in the stage or candidate. */
 };
 
 struct list {
@@ -40,14 +45,18 @@ struct list {
 	for (struct item * (it) = (tree)->items;                               \
 	     (it) != NULL && (it) < (tree)->items + (tree)->n; (it)++)
 
+/* LIST_TYPES is faster, but of files other than directories has only the type.
+ */
+enum list_detail { LIST_ALL, LIST_TYPES };
+
 /* Lists the directory `fd`. If `fd` is -ENOENT, the listing is empty. */
-struct list list_scan(int fd, const char *label);
+struct list list_scan(int fd, const char *label, enum list_detail detail);
 
-/* Like list_scan(), but leaves out every entry named `skipped`. */
-struct list list_scan_without(int fd, const char *label, const char *skipped);
-
-/* The caller must keep the listing sorted by path. */
+/* The caller must keep the listing sorted by path, or call list_sort(). */
 void list_append(struct list *tree, struct item it, const char *path);
+void list_append_record(struct list *tree, const struct tree_stream *stream,
+			const char *label);
+void list_sort(struct list *tree);
 
 /* A missing file loads as an empty listing. Saving is atomic and durable. */
 struct list list_load(const char *file);
@@ -79,6 +88,26 @@ bool item_is_at(const struct item *it, int root);
 /* Returns the parent's descriptor or a negative errno, and the last name. */
 int item_open_parent(int root, const char *path, const char **name);
 
+/*
+ * Keeps the parent of one path below `root` open for its siblings. Set only
+ * `root`. The step's exit closes the last descriptor.
+ */
+struct parent {
+	int root;
+	int fd;
+	char path[LIST_PATH_MAX];
+};
+
+/* Like item_open_parent(), but `parent` owns the descriptor. */
+int item_enter_parent(struct parent *parent, const char *path,
+		      const char **name);
+
+/* Like item_is_at(), from the open parent. */
+bool item_is_in(const struct item *it, int parent);
+
+/* Reads all attributes from the open parent. Returns false if it is gone. */
+bool item_refresh(struct item *it, int parent);
+
 /* Reads `path` below `root` as a file of the item's type, and hashes it. */
 uint64_t item_hash(const struct item *it, int root, const char *path);
 
@@ -89,8 +118,9 @@ uint64_t item_hash(const struct item *it, int root, const char *path);
 uint64_t item_copy(const struct item *it, int root, const char *path,
 		   const char *to);
 
-/* Like item_copy(), from a descriptor; for a link, one with O_PATH. */
-uint64_t item_copy_from(const struct item *it, int from, const char *to);
+/* Like item_copy(), from the stream's current value. */
+uint64_t item_copy_value(const struct item *it, struct tree_stream *stream,
+			 const char *to);
 
 /*
  * Copies a file of the deployed directory from its open parent. The service may

@@ -1,7 +1,6 @@
 /* Validates a deployment's directory; creates and locks its work directory. */
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <libgen.h>
 #include <poll.h>
 #include <stdio.h>
@@ -232,12 +231,13 @@ int place_open(const struct deployment *d)
 	return path_open("/", d->directory + 1, O_RDONLY | O_DIRECTORY);
 }
 
-struct list place_scan(const struct deployment *d)
+struct list place_scan(const struct deployment *d, enum list_detail detail)
 {
-	const struct list local = list_scan(place_open(d), d->directory);
+	const struct list local =
+		list_scan(place_open(d), d->directory, detail);
 
 	LIST_EACH (it, &local) {
-		if (fnmatch(WORK_PATTERN, it->path, 0) == 0) {
+		if (work_is_marker(it->path)) {
 			REFUSE("%s overlaps the deployment that uses %s%s",
 			       d->directory, d->directory,
 			       dirname(it->path) + 1);

@@ -226,7 +226,7 @@ void reports_check_edits(void *deployment)
 	static struct report node;
 	const struct list files =
 		list_scan(open_reports(d->source.mount, false, &node),
-			  DEPLOY_REPORTS_DIR);
+			  DEPLOY_REPORTS_DIR, LIST_TYPES);
 	char own[NAME_MAX];
 
 	format_own_path(d, &node, EDIT_SUFFIX, own);
@@ -286,8 +286,9 @@ static void read_row(int dir, const char *name, struct reports_row *row)
 void reports_read(void *reports)
 {
 	struct reports *r = reports;
-	const struct list files = list_scan(
-		open_reports(r->mount, false, &r->node), DEPLOY_REPORTS_DIR);
+	const struct list files =
+		list_scan(open_reports(r->mount, false, &r->node),
+			  DEPLOY_REPORTS_DIR, LIST_TYPES);
 
 	r->n = 0;
 	LIST_EACH (it, &files) {

@@ -46,39 +46,41 @@ static bool is_displaced(const char *path, const struct list *staged,
 	return next->is_due && !S_ISDIR(next->mode);
 }
 
-/* Links a file into `kept`. Skips one that was removed since the scan. */
-static void keep(const struct item *it, int root)
+/*
+ * Completes the item, and links its file into `kept`. Returns false if that was
+ * removed since the scan.
+ */
+static bool keep(struct item *it, struct parent *in)
 {
-	const char *to = stage_path(WORK_KEPT, it);
 	const char *name;
-	int parent;
+	const int parent = item_enter_parent(in, it->path, &name);
+	const char *to;
 
-	if (S_ISDIR(it->mode)) {
-		item_copy(it, root, it->path, to);
-		return;
+	if (!item_refresh(it, parent)) {
+		return false;
 	}
-	parent = item_open_parent(root, it->path, &name);
-	if (parent != -ENOENT &&
-	    linkat(step_must_errno(parent, "keep", it->path), name, AT_FDCWD,
-		   to, 0) != 0 &&
-	    errno != ENOENT) {
+	to = stage_path(WORK_KEPT, it);
+	if (S_ISDIR(it->mode)) {
+		item_copy(it, parent, name, to);
+	} else if (linkat(parent, name, AT_FDCWD, to, 0) != 0 &&
+		   errno != ENOENT) {
 		step_must_syscall(-1, "keep", it->path);
 	}
-	(void)close(parent);
+	return true;
 }
 
 void rollback_prepare(const struct deployment *d, const struct list *staged)
 {
 	struct list base = stage_load_base(staged);
-	const struct list local = place_scan(d);
+	const struct list local = place_scan(d, LIST_TYPES);
+	struct parent parent = {.root = local.fd};
 	struct list before = {0};
 
 	rollback_discard();
 	step_must_syscall(mkdir(WORK_KEPT, 0700), "write to", d->work);
 	LIST_EACH (it, &local) {
-		it->is_due = is_displaced(it->path, staged, &base, &local);
-		if (it->is_due) {
-			keep(it, local.fd);
+		if (is_displaced(it->path, staged, &base, &local)) {
+			it->is_due = keep(it, &parent);
 		}
 		if (it->is_due || list_find(staged, it->path) != NULL) {
 			list_append(&before, *it, it->path);
@@ -134,8 +136,8 @@ void rollback_commit(void *deployment)
  */
 static void drop_saved_links(int root)
 {
-	const struct list saved =
-		list_scan(path_open(".", WORK_SAVED, O_RDONLY), WORK_SAVED);
+	const struct list saved = list_scan(
+		path_open(".", WORK_SAVED, O_RDONLY), WORK_SAVED, LIST_TYPES);
 
 	for (size_t i = saved.n; i-- > 1;) {
 		const struct item *it = &saved.items[i]; /* ./0001/PATH */

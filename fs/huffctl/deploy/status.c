@@ -29,18 +29,23 @@ struct survey {
 	/* The argument and the result of digest_source(). */
 	const struct path *source;
 	uint64_t digest;
+	bool is_blind; /* No source can be opened, and `err` says why. */
+	struct err err;
 };
 
 static void digest_source(void *survey)
 {
 	struct survey *s = survey;
-	int root = stage_open_revision(s->reports.mount, s->revision);
+	struct reader reader;
 	struct list tree;
 
-	if (root < 0) { /* The tree was pruned, or the history is off. */
-		root = control_open(s->reports.mount, ".", O_RDONLY);
+	s->is_blind = true;
+	reader = reader_open(s->source, s->revision);
+	s->is_blind = false;
+	if (reader_select(&reader, TREE_STAT, ".") != 0) {
+		reader.revision = 0; /* It was pruned, or the history is off. */
 	}
-	tree = stage_list_source(s->source, root);
+	tree = reader_list(&reader);
 	s->digest = list_digest(&tree);
 }
 
@@ -59,10 +64,10 @@ static bool check_up_to_date(struct survey *s, const struct reports_row *row)
 	if (json_object_get(s->digests, path) == NULL) {
 		s->source = &row->source;
 		s->digest = 0;
-		if (step_run(digest_source, s, s->reports.mount, NULL) ==
+		if (step_run(digest_source, s, s->reports.mount, &s->err) ==
 		    -ESTALE) {
 			(void)step_run(digest_source, s, s->reports.mount,
-				       NULL);
+				       &s->err);
 		}
 		(void)json_object_set_new(s->digests, path,
 					  json_integer((json_int_t)s->digest));
@@ -192,6 +197,10 @@ static struct survey *gather(const char *mount, uint64_t wait_ms, bool extends,
 		for (size_t i = 0; i < r->n; i++) {
 			awaited_n += r->rows[i].member->online &&
 				     !check_up_to_date(s, &r->rows[i]);
+		}
+		if (s->is_blind) {
+			*err = s->err;
+			break;
 		}
 		if (extends && awaited_n > 0 && awaited_n < fewest_n) {
 			fewest_n = awaited_n;

@@ -16,8 +16,8 @@ void *step_share(size_t size);
 /*
  * Calls run(data). If the step uses a mount, pass it as `mount`; the step is
  * then abandoned if that daemon stops answering. Returns 0, or a negative errno
- * and fills `err`. -ESTALE means that a tree in .rev was pruned while the step
- * read it.
+ * and fills `err`. -ESTALE means that the revision that the step read was
+ * pruned, or that the daemon was reloaded.
  */
 int step_run(void (*run)(void *data), void *data, const char *mount,
 	     struct err *err);

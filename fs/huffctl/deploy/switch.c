@@ -49,7 +49,7 @@ static void save_if_local(const struct switching *s, const char *path,
 	int to;
 
 	if (old != NULL && old->stamp != STAMP_FOREIGN && !S_ISDIR(old->mode) &&
-	    item_is_at(old, s->root)) {
+	    item_is_in(old, parent)) {
 		if (!keeps_name) {
 			step_must_syscall(unlinkat(parent, name, 0), "remove",
 					  path);
@@ -70,8 +70,8 @@ static void save_if_local(const struct switching *s, const char *path,
 	(void)close(to);
 }
 
-/* Returns 0 for a missing file. */
-static mode_t mode_at(int parent, const char *name)
+/* Returns zeros for a missing file. */
+static struct stat stat_at(int parent, const char *name)
 {
 	struct stat st = {.st_mode = 0};
 
@@ -79,7 +79,7 @@ static mode_t mode_at(int parent, const char *name)
 	    errno != ENOENT) {
 		step_must_syscall(-1, "examine", name);
 	}
-	return st.st_mode;
+	return st;
 }
 
 /* Removes base paths that s->next lacks. A directory with local files stays. */
@@ -101,7 +101,8 @@ static void remove_below(const struct switching *s, const char *top)
 		if (parent == -ENOENT || parent == -ENOTDIR) {
 			continue;
 		}
-		mode = mode_at(step_must_errno(parent, "remove", path), name);
+		mode = stat_at(step_must_errno(parent, "remove", path), name)
+			       .st_mode;
 		if (S_ISDIR(mode)) {
 			(void)unlinkat(parent, name, AT_REMOVEDIR);
 		} else if (mode != 0) {
@@ -164,48 +165,46 @@ static void set_access(const struct switching *s, const struct item *it,
  * such as BIND, reload a file only if its mtime has grown.
  */
 static void make_newer(const struct switching *s, const struct item *it,
-		       int parent, const char *name)
+		       const struct stat *old)
 {
 	struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, {0}};
-	struct stat old = {.st_mtime = 0};
 
-	(void)fstatat(parent, name, &old, AT_SYMLINK_NOFOLLOW);
 	if (s->renews_times ||
-	    (old.st_mode != 0 && (time_t)it->mtime_s <= old.st_mtime)) {
+	    (old->st_mode != 0 && (time_t)it->mtime_s <= old->st_mtime)) {
 		(void)clock_gettime(CLOCK_REALTIME, &times[1]);
 		times[1].tv_sec = MAX(times[1].tv_sec,
-				      MIN(old.st_mtime, INT64_MAX - 1) + 1);
+				      MIN(old->st_mtime, INT64_MAX - 1) + 1);
 		step_must_syscall(utimensat(AT_FDCWD, stage_path(s->stage, it),
 					    times, AT_SYMLINK_NOFOLLOW),
 				  "set the time of", it->path);
 	}
 }
 
-static void put(const struct switching *s, const struct item *it)
+static void put(const struct switching *s, const struct item *it,
+		struct parent *in)
 {
 	const char *from = stage_path(s->stage, it);
 	const char *name;
-	const int parent = item_open_parent(s->root, it->path, &name);
-	mode_t mode;
+	const int parent = item_enter_parent(in, it->path, &name);
+	struct stat old;
 
 	if (parent == -ENOENT || parent == -ENOTDIR) {
 		return; /* The parent was removed locally after the check. */
 	}
-	mode = mode_at(step_must_errno(parent, "replace", it->path), name);
-	if (S_ISDIR(mode) && S_ISDIR(it->mode)) {
+	old = stat_at(step_must_errno(parent, "replace", it->path), name);
+	if (S_ISDIR(old.st_mode) && S_ISDIR(it->mode)) {
 		set_access(s, it, false);
-		(void)close(parent);
 		return;
 	}
 	if (!s->is_trial) {
-		make_newer(s, it, parent, name);
+		make_newer(s, it, &old);
 	}
-	if (S_ISDIR(mode)) {
+	if (S_ISDIR(old.st_mode)) {
 		remove_below(s, it->path);
 		if (unlinkat(parent, name, AT_REMOVEDIR) != 0) {
 			save_if_local(s, it->path, parent, name, false);
 		}
-	} else if (mode != 0) {
+	} else if (old.st_mode != 0) {
 		save_if_local(s, it->path, parent, name, !S_ISDIR(it->mode));
 	}
 	if (s->is_trial) {
@@ -214,7 +213,6 @@ static void put(const struct switching *s, const struct item *it)
 	}
 	step_must_syscall(renameat(AT_FDCWD, from, parent, name), "replace",
 			  it->path);
-	(void)close(parent);
 }
 
 /*
@@ -223,14 +221,17 @@ static void put(const struct switching *s, const struct item *it)
  */
 static bool is_staged(const struct switching *s, const struct item *it)
 {
-	return it->is_due && mode_at(AT_FDCWD, stage_path(s->stage, it)) != 0;
+	return it->is_due &&
+	       stat_at(AT_FDCWD, stage_path(s->stage, it)).st_mode != 0;
 }
 
 void switch_apply(const struct switching *s)
 {
+	struct parent parent = {.root = s->root};
+
 	LIST_EACH (it, &s->next) {
 		if (is_staged(s, it)) {
-			put(s, it);
+			put(s, it, &parent);
 		}
 	}
 	remove_below(s, ".");

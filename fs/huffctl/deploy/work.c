@@ -2,7 +2,9 @@
 #include "fs/huffctl/deploy/work.h"
 
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "fs/huffctl/deploy/deployment.h"
@@ -22,6 +24,13 @@ enum {
 bool work_has(const char *name)
 {
 	return access(name, F_OK) == 0;
+}
+
+bool work_is_marker(const char *path)
+{
+	/* Comparing the name first spares most paths the slow pattern. */
+	return strcmp(basename(path), WORK_BASE) == 0 &&
+	       fnmatch("*/.*" WORK_SUFFIX "/" WORK_BASE, path, 0) == 0;
 }
 
 void work_rename(const struct deployment *d, const char *from, const char *to)

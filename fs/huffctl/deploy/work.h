@@ -38,13 +38,13 @@
 /* The work directory of /etc/nginx is /etc/.nginx.deploy. */
 #define WORK_SUFFIX ".deploy"
 
-/* Matches a file by which any deployment's work directory is recognised. */
-#define WORK_PATTERN "*/.*" WORK_SUFFIX "/" WORK_BASE
-
 struct deployment;
 struct list;
 
 bool work_has(const char *name);
+
+/* Returns true for a path by which a deployment's work directory is known. */
+bool work_is_marker(const char *path);
 
 /* Both end the step after an error. work_sync() makes the names durable. */
 void work_rename(const struct deployment *d, const char *from, const char *to);

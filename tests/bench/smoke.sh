@@ -82,7 +82,7 @@ check "run_encryption.sh" prints '^follower +16 +[1-9]' run_encryption.sh \
 	"$BUILD" 1 1
 check "run_history.sh" prints '^the longest write while .*[0-9] ms$' run_history.sh \
 	"$BUILD" 1 100
-check "run_prefix.sh" prints 'each key takes .* times as long$' run_prefix.sh "$BUILD" 1 1000
+check "run_prefix.sh" prints '^1000 keys: huffctl takes [0-9]+ ms' run_prefix.sh "$BUILD" 1 1000
 check "run_aged.sh" prints '^\| `get -r` of the busy queue \| [0-9]' run_aged.sh "$BUILD" 1 100
 check "run_catchup.sh" prints 'MB/s$' run_catchup.sh -b "$BUILD" -m 200 -t 3
 check "run_scale.sh" prints '^2000 files found' run_scale.sh -b "$BUILD" \

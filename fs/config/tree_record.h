@@ -6,12 +6,16 @@
 #pragma once
 
 #include <stdint.h>
+#include <sys/ioctl.h>
 
 /* The OP of a request, which selects the values that it returns. */
 #define TREE_STAT  "stat"  /* None, and no record below the top. */
 #define TREE_LIST  "list"  /* None. */
 #define TREE_SMALL "small" /* Those of up to TREE_SMALL_BYTES. */
 #define TREE_READ  "read"  /* All. */
+
+/* The ioctl that sends a request of `len` bytes on a read-only mount. */
+#define TREE_IOCTL(len) _IOC(_IOC_WRITE, 'H', 0xf0, len)
 
 enum { TREE_SMALL_BYTES = 32 * 1024, TREE_READ_BYTES = 128 * 1024 };
 

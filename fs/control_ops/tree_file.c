@@ -256,18 +256,10 @@ static int begin_request(struct tree_reader *t, const char *buf, size_t size)
 							: BATCH_BYTES);
 }
 
-static void tree_write(fuse_req_t req, uint64_t ino, const char *buf,
-		       size_t size, struct handle *handle)
+static int replace_request(struct tree_reader *t, const char *buf, size_t size)
 {
-	struct tree_reader *t = handle->state;
-	struct request *r = request_new(&t->fs->requests, req, VERB_WRITE, 0);
 	int rv;
 
-	if (r == NULL) {
-		return;
-	}
-	r->ino = ino;
-	r->write_size = size;
 	mutex_lock(&t->lock);
 	end_request(t, 0);
 	rv = begin_request(t, buf, size);
@@ -275,7 +267,26 @@ static void tree_write(fuse_req_t req, uint64_t ino, const char *buf,
 		end_request(t, rv);
 	}
 	mutex_unlock(&t->lock);
-	reply_written(r, rv);
+	return rv;
+}
+
+static void tree_write(fuse_req_t req, uint64_t ino, const char *buf,
+		       size_t size, struct handle *handle)
+{
+	struct request *r = request_new(requests_of(req), req, VERB_WRITE, 0);
+
+	if (r != NULL) {
+		r->ino = ino;
+		r->write_size = size;
+		reply_written(r, replace_request(handle->state, buf, size));
+	}
+}
+
+static int tree_ioctl(void *state, unsigned command, const void *buf,
+		      size_t size)
+{
+	return command == TREE_IOCTL(size) ? replace_request(state, buf, size)
+					   : -ENOTTY;
 }
 
 /* ---- OPEN and RELEASE ----------------------------------------------- */
@@ -316,6 +327,7 @@ const struct control_ops tree_file_ops = {
 	.open = tree_open,
 	.read = tree_read,
 	.write = tree_write,
+	.ioctl = tree_ioctl,
 	.release = tree_release,
 	.is_nonseekable = true,
 };

@@ -4,7 +4,8 @@
  *
  * A request is one write of "REVISION OP PATH\n", escaped as in .watch. The
  * READs that follow return the records (fs/config/tree_record.h) of PATH and,
- * in any order, of each name below it. A further request replaces the last.
+ * in any order, of each name below it. A further request replaces the last. A
+ * read-only mount allows no write, so TREE_IOCTL takes the same bytes.
  *
  * REVISION 0 selects the node's current tree. No request takes a read barrier,
  * so the caller passes one first.
@@ -20,7 +21,7 @@
 #include "fs/ops/control_file.h"
 
 /*
- * Errors of WRITE: -EINVAL; -ENODATA the revision is not kept; -ENOENT,
+ * Errors of a request: -EINVAL; -ENODATA the revision is not kept; -ENOENT,
  * -ENOTDIR or -ENAMETOOLONG for PATH; those of node_check_local_tree().
  * Errors of READ: -ESTALE after a reload, or a minute without a READ; -EFBIG
  * a value is not kept; -ENAMETOOLONG; -EIO.

@@ -8,6 +8,7 @@
 
 #include <linux/fuse.h>
 
+#include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 #include "fs/proc/caller.h"
 
@@ -296,4 +297,27 @@ const char *control_outcome(int status)
 		return "unknown";
 	}
 	return status == 0 ? "done" : NULL;
+}
+
+/*
+ * Other files get the error that libfuse sends if there is no handler. The
+ * metrics omit all ioctls, because each isatty(3) would count as an error.
+ */
+void fs_op_ioctl(fuse_req_t req, fuse_ino_t, unsigned command, void *,
+		 struct fuse_file_info *fi, unsigned, const void *buf,
+		 size_t size, size_t)
+{
+	const struct handle *handle =
+		handle_find(&fs_of_req(req)->files, fi->fh);
+	int rv = -ENOSYS;
+
+	if (handle != NULL && handle->ops != NULL &&
+	    handle->ops->ioctl != NULL) {
+		rv = handle->ops->ioctl(handle->state, command, buf, size);
+	}
+	if (rv == 0) {
+		(void)fuse_reply_ioctl(req, 0, NULL, 0);
+	} else {
+		(void)fuse_reply_err(req, -rv);
+	}
 }

@@ -33,6 +33,9 @@ struct control_ops {
 		     const struct fuse_file_info *fi);
 	void (*write)(fuse_req_t req, uint64_t ino, const char *buf,
 		      size_t size, struct handle *handle);
+	/* Returns 0 or a negative errno. */
+	int (*ioctl)(void *state, unsigned command, const void *buf,
+		     size_t size);
 	/* Answers FLUSH and FSYNC. */
 	void (*flush)(fuse_req_t req, uint64_t ino, void *state);
 	/* Returns the events. Sets *poll to NULL if it keeps that pointer. */

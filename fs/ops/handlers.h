@@ -32,6 +32,11 @@ void fs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 		struct fuse_pollhandle *poll);
 void fs_op_readlink(fuse_req_t req, fuse_ino_t ino);
 
+/* control_file.c */
+void fs_op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned command, void *arg,
+		 struct fuse_file_info *fi, unsigned flags, const void *buf,
+		 size_t size, size_t out_size);
+
 /* copy.c */
 void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 			   struct fuse_file_info *fi_in, fuse_ino_t ino_out,

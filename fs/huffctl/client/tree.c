@@ -14,13 +14,18 @@
 
 int tree_open(struct tree_stream **out, const char *mount)
 {
-	const int fd = control_open(mount, TREE_FILE, O_RDWR);
+	int fd = control_open(mount, TREE_FILE, O_RDWR);
+	const bool is_read_only = fd == -EROFS;
 
+	if (is_read_only) {
+		fd = control_open(mount, TREE_FILE, O_RDONLY);
+	}
 	if (fd < 0) {
 		return fd;
 	}
 	*out = check_calloc(1, sizeof(**out));
 	(*out)->fd = fd;
+	(*out)->is_read_only = is_read_only;
 	(*out)->path[0] = '.';
 	return 0;
 }
@@ -39,7 +44,13 @@ int tree_request(struct tree_stream *stream, uint64_t revision, const char *op,
 		event_line_format(line, revision, op, path, strlen(path));
 
 	stream->value_left = stream->at = stream->len = 0;
-	return write(stream->fd, line, len) < 0 ? -errno : 0;
+	if (!stream->is_read_only) {
+		return write(stream->fd, line, len) < 0 ? -errno : 0;
+	}
+	if (len > _IOC_SIZEMASK) {
+		return -ENAMETOOLONG;
+	}
+	return ioctl(stream->fd, TREE_IOCTL(len), line) < 0 ? -errno : 0;
 }
 
 /* Copies the next bytes to `to`, or skips them if that is NULL. */

@@ -18,6 +18,7 @@ struct tree_stream {
 
 	/* Private. */
 	int fd;
+	bool is_read_only;
 	uint64_t value_left;
 	size_t at;
 	size_t len;

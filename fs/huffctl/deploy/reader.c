@@ -13,12 +13,6 @@ struct reader reader_open(const struct path *path, uint64_t revision)
 	const int rv = tree_open(&r.stream, path->mount);
 	struct err err;
 
-	if (rv == -EROFS) {
-		step_fail(
-			ERR_EXIT_FAILURE,
-			"%s is read-only; a deployment needs a writable mount",
-			path->mount);
-	}
 	if (rv != 0) {
 		step_must(control_explain_read(path->mount, TREE_FILE, rv,
 					       time(NULL), &err),

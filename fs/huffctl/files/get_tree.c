@@ -336,7 +336,8 @@ static int attempt_bulk(struct walk *w, const struct mount_call *call)
 	struct tree_stream *tree;
 	int rv;
 
-	/* The mount may be read-only, or its daemon not yet upgraded. */
+	/* The daemon may not be upgraded yet, or a sandbox may hide the file.
+	 */
 	if (geteuid() != 0 || tree_open(&tree, call->mount) != 0) {
 		return -EOPNOTSUPP;
 	}

@@ -37,8 +37,9 @@ get_after() {
 
 must "a node starts" start_cluster 1 --keep-mount
 mkdir "$SLOW"
-must "it gets a read-only mount" mount --bind -o ro "$M1" "$SLOW"
+must "it gets a read-only mount" mount --bind --make-private -o ro "$M1" "$SLOW"
 track_mount "$SLOW"
+must "that has no usable .ctl/tree" mount --bind -o nodev /dev/null "$SLOW/.ctl/tree"
 
 check "random trees are read as the walk reads them, now and in the past" scenario trees
 check "get -r has the limits of the walk" scenario limits
@@ -55,7 +56,7 @@ check "log and undo skip only events that do not concern them" scenario historie
 must "the history is turned off" limit "$HUFFCTL" config set history-retention 0 --yes --mount "$M1"
 check "without a history, busy keys are read at one moment" beside_writers live 200 2
 
-must "the read-only mount is removed" umount "$SLOW"
+must "the read-only mount is removed" umount "$SLOW/.ctl/tree" "$SLOW"
 check "the node stops" stop_cluster
 
 finish

@@ -2,7 +2,7 @@
 
 Usage: bulk_read.py SCENARIO HUFFCTL MOUNT SLOW SEED ROUNDS
 
-SLOW is a read-only bind mount of MOUNT. No request can be written there, so get -r walks and
+SLOW is a read-only bind mount of MOUNT, whose .ctl/tree is hidden. So get -r walks there, and
 log reads every event. That is the reference.
 """
 import errno

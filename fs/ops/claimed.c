@@ -236,13 +236,12 @@ static void propose(struct request *r, int status)
 static void note_write_back(struct request *r)
 {
 	struct fs *fs = fs_of(r);
-	struct inode inode;
-	const bool is_current =
-		store_getattr(fs->store, NULL, r->proposal.command.ino,
-			      &inode) == 0 &&
-		!page_cache_use(&fs->page_cache, r->ino).has_old_pages;
+	struct inode inode = {0}; /* After an error, the claim is lost. */
+	uint64_t since;
 
-	claims_note_mapping(&fs->claims, r, is_current ? inode.written : 0);
+	(void)store_getattr(fs->store, NULL, r->proposal.command.ino, &inode);
+	since = page_cache_use(&fs->page_cache, r->ino).old_written;
+	claims_note_mapping(&fs->claims, r, since != 0 ? since : inode.written);
 }
 
 void claimed_propose(struct request *r, request_step step)

@@ -58,11 +58,11 @@ for i in 1 2 3; do
 	check "node $i reports them in order" has_expected_lines "$i"
 done
 check "the shell loop is ended" kill "$LOOP"
-check "the metrics count the watcher" \
-	limit grep -qx "huffleraft_watchers 1" "$M1/.metrics"
+check "the metrics count the watcher, besides that of inotify" \
+	limit grep -qx "huffleraft_watchers 2" "$M1/.metrics"
 check "it is ended" kill "$AT_ONE"
 check "the metrics no longer count an ended watcher" \
-	poll limit grep -qx "huffleraft_watchers 0" "$M1/.metrics"
+	poll limit grep -qx "huffleraft_watchers 1" "$M1/.metrics"
 check ".watch and .revision are not listed" lacks "watch|revision" limit ls -a "$M1"
 check ".revision cannot be written" \
 	fails_with "Permission denied" in_shell sh 'echo 1 >"$1"' "$M1/.revision"

@@ -21,7 +21,7 @@ HARMLESS = re.compile(r"export \S+ >/dev/null|\| sha256sum|^cat [^>]*$")
 PROMPT = re.compile(r"^ *(?:\$|[a-z]*#) (.*(?:\\\n.*)*)", re.MULTILINE)
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 # A line of a man page or of the help, without its macro or prompt.
-LINE = re.compile(r"^(?:\.\w+ |  [$#] )?(.*)", re.MULTILINE)
+LINE = re.compile(r"^(?:\.\w+ | *[$#] )?(.*)", re.MULTILINE)
 
 
 def commands_in(page):

@@ -525,9 +525,6 @@ static size_t print_entries(const struct index *index, bool json, bool keys)
 	for (size_t i = 0; i < index->n; i++) {
 		const char *path = index->paths[i].bytes;
 
-		/* The entries may lie in any order. */
-		__builtin_prefetch(
-			index->paths[MIN(i + 4, index->n - 1)].bytes);
 		memcpy(&e, path - sizeof(e), sizeof(e));
 		if ((e.type == DT_REG) != keys) {
 			left++;

@@ -1,23 +1,25 @@
 /*
- * What .ctl/tree returns; see fs/control_ops/tree_file.h. The records never
- * leave the machine, so numbers have its byte order. huffctl may be of another
- * release than the daemon, so another layout needs another request.
+ * What .ctl/tree takes and returns; see fs/control_ops/tree_file.h. Nothing
+ * leaves the machine, so numbers have its byte order. huffctl may be of another
+ * release than the daemon, so another layout needs another ioctl.
  */
 #pragma once
 
+#include <limits.h>
 #include <stdint.h>
 #include <sys/ioctl.h>
 
-/* The OP of a request, which selects the values that it returns. */
-#define TREE_STAT  "stat"  /* None, and no record below the top. */
-#define TREE_LIST  "list"  /* None. */
-#define TREE_SMALL "small" /* Those of up to TREE_SMALL_BYTES. */
-#define TREE_READ  "read"  /* All. */
+struct tree_query {
+	uint64_t revision;   /* 0 selects the node's current tree. */
+	uint64_t value_max;  /* Larger values are left out. */
+	uint64_t top_only;   /* Unless 0, no record follows that of the top. */
+	char path[PATH_MAX]; /* In the form of an event's path, with a NUL. */
+};
 
-/* The ioctl that sends a request of `len` bytes on a read-only mount. */
-#define TREE_IOCTL(len) _IOC(_IOC_WRITE, 'H', 0xf0, len)
+/* A request is an ioctl, because a read-only mount allows no write. */
+#define TREE_IOCTL _IOW('H', 0xf0, struct tree_query)
 
-enum { TREE_SMALL_BYTES = 32 * 1024, TREE_READ_BYTES = 128 * 1024 };
+enum { TREE_READ_BYTES = 128 * 1024 };
 
 /*
  * The path and the value follow, without NULs or padding. The path is "" for

@@ -137,6 +137,6 @@ const struct control_file control_files[] = {
 	{"watch", S_IFREG | 0600, ".ctl", .ops = &watch_ops,
 	 .arg = WATCH_DETAILED},
 	{"frozen", S_IFDIR | 0555, ".ctl", .ops = &frozen_ops},
-	{"tree", S_IFREG | 0600, ".ctl", .ops = &tree_file_ops},
+	{"tree", S_IFREG | 0400, ".ctl", .ops = &tree_file_ops},
 	{0},
 };

@@ -8,7 +8,6 @@
 #include "fs/config/tree_record.h"
 #include "fs/file/read_view.h"
 #include "fs/ops/reply.h"
-#include "store/format/event_line.h"
 #include "store/history/history.h"
 #include "store/state/subtree.h"
 
@@ -198,7 +197,7 @@ static void tree_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t,
 	reply_data(r, (int)MIN(n, 0), (const char *)r->bytes, (size_t)n);
 }
 
-/* ---- WRITE ---------------------------------------------------------- */
+/* ---- IOCTL ---------------------------------------------------------- */
 
 /* Sets t->view and t->revision. The current tree needs no history. */
 static int open_view(struct tree_reader *t, uint64_t revision)
@@ -223,70 +222,46 @@ static int open_view(struct tree_reader *t, uint64_t revision)
 	return rv == -ERANGE ? -ENODATA : rv;
 }
 
-static int begin_request(struct tree_reader *t, const char *buf, size_t size)
+static int begin_request(struct tree_reader *t, const struct tree_query *query)
 {
-	struct event_line line;
 	unsigned others_n;
-	int rv;
+	int rv = node_check_local_tree(t->fs->node);
 
-	if (event_line_parse(buf, size, &line) != 0) {
-		return -EINVAL;
-	}
-	t->records_left = strcmp(line.op, TREE_STAT) == 0 ? 1 : UINT64_MAX;
-	if (t->records_left == 1 || strcmp(line.op, TREE_LIST) == 0) {
-		t->value_max = 0;
-	} else if (strcmp(line.op, TREE_SMALL) == 0) {
-		t->value_max = TREE_SMALL_BYTES;
-	} else if (strcmp(line.op, TREE_READ) == 0) {
-		t->value_max = UINT64_MAX;
-	} else {
-		return -EINVAL;
-	}
-	rv = node_check_local_tree(t->fs->node);
 	if (rv == 0) {
-		rv = open_view(t, line.event.revision);
+		rv = open_view(t, query->revision);
 	}
 	if (rv != 0) {
 		return rv;
 	}
+	t->value_max = query->value_max;
+	t->records_left = query->top_only != 0 ? 1 : UINT64_MAX;
 	t->used_ms = clock_ms();
 	others_n = atomic_fetch_add(&t->fs->tree_readers->running_n, 1);
-	return subtree_open(&t->tree, t->fs->store, t->view, line.path,
+	return subtree_open(&t->tree, t->fs->store, t->view, query->path,
 			    others_n < FAST_READERS_MAX ? FAST_BATCH_BYTES
 							: BATCH_BYTES);
-}
-
-static int replace_request(struct tree_reader *t, const char *buf, size_t size)
-{
-	int rv;
-
-	mutex_lock(&t->lock);
-	end_request(t, 0);
-	rv = begin_request(t, buf, size);
-	if (rv != 0) {
-		end_request(t, rv);
-	}
-	mutex_unlock(&t->lock);
-	return rv;
-}
-
-static void tree_write(fuse_req_t req, uint64_t ino, const char *buf,
-		       size_t size, struct handle *handle)
-{
-	struct request *r = request_new(requests_of(req), req, VERB_WRITE, 0);
-
-	if (r != NULL) {
-		r->ino = ino;
-		r->write_size = size;
-		reply_written(r, replace_request(handle->state, buf, size));
-	}
 }
 
 static int tree_ioctl(void *state, unsigned command, const void *buf,
 		      size_t size)
 {
-	return command == TREE_IOCTL(size) ? replace_request(state, buf, size)
-					   : -ENOTTY;
+	struct tree_reader *t = state;
+	struct tree_query query;
+	int rv;
+
+	if (command != TREE_IOCTL || size != sizeof(query)) {
+		return -ENOTTY;
+	}
+	memcpy(&query, buf, size);
+	mutex_lock(&t->lock);
+	end_request(t, 0);
+	rv = strnlen(query.path, PATH_MAX) < PATH_MAX ? begin_request(t, &query)
+						      : -ENAMETOOLONG;
+	if (rv != 0) {
+		end_request(t, rv);
+	}
+	mutex_unlock(&t->lock);
+	return rv;
 }
 
 /* ---- OPEN and RELEASE ----------------------------------------------- */
@@ -326,7 +301,6 @@ static void tree_release(struct fs *fs, void *state)
 const struct control_ops tree_file_ops = {
 	.open = tree_open,
 	.read = tree_read,
-	.write = tree_write,
 	.ioctl = tree_ioctl,
 	.release = tree_release,
 	.is_nonseekable = true,

@@ -2,13 +2,10 @@
  * .ctl/tree, with which root's tools read a whole directory in a few requests.
  * Other users must walk, so that the kernel decides their access.
  *
- * A request is one write of "REVISION OP PATH\n", escaped as in .watch. The
- * READs that follow return the records (fs/config/tree_record.h) of PATH and,
- * in any order, of each name below it. A further request replaces the last. A
- * read-only mount allows no write, so TREE_IOCTL takes the same bytes.
- *
- * REVISION 0 selects the node's current tree. No request takes a read barrier,
- * so the caller passes one first.
+ * A request is a TREE_IOCTL (fs/config/tree_record.h). The READs that follow
+ * return the records of its path and, in any order, of each name below it. A
+ * further request replaces the last. No request takes a read barrier, so the
+ * caller passes one first.
  *
  * A request reads one view, whatever is written or pruned meanwhile. Only the
  * last record shows that the tree is complete, and an error repeats at each
@@ -21,8 +18,9 @@
 #include "fs/ops/control_file.h"
 
 /*
- * Errors of a request: -EINVAL; -ENODATA the revision is not kept; -ENOENT,
- * -ENOTDIR or -ENAMETOOLONG for PATH; those of node_check_local_tree().
+ * Errors of a request: -ESTALE after a reload; -ENODATA the revision is not
+ * kept; -ENOENT, -ENOTDIR or -ENAMETOOLONG for the path; those of
+ * node_check_local_tree().
  * Errors of READ: -ESTALE after a reload, or a minute without a READ; -EFBIG
  * a value is not kept; -ENAMETOOLONG; -EIO.
  */

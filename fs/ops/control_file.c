@@ -303,17 +303,20 @@ const char *control_outcome(int status)
  * Other files get the error that libfuse sends if there is no handler. The
  * metrics omit all ioctls, because each isatty(3) would count as an error.
  */
-void fs_op_ioctl(fuse_req_t req, fuse_ino_t, unsigned command, void *,
+void fs_op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned command, void *,
 		 struct fuse_file_info *fi, unsigned, const void *buf,
 		 size_t size, size_t)
 {
-	const struct handle *handle =
-		handle_find(&fs_of_req(req)->files, fi->fh);
+	struct fs *fs = fs_of_req(req);
+	const struct control_ops *ops = control_ops_of(fs, ino);
 	int rv = -ENOSYS;
 
-	if (handle != NULL && handle->ops != NULL &&
-	    handle->ops->ioctl != NULL) {
-		rv = handle->ops->ioctl(handle->state, command, buf, size);
+	if (ops->ioctl != NULL) {
+		const struct handle *handle = handle_find(&fs->files, fi->fh);
+
+		rv = handle != NULL
+			     ? ops->ioctl(handle->state, command, buf, size)
+			     : -ESTALE; /* A reload has dropped the handle. */
 	}
 	if (rv == 0) {
 		(void)fuse_reply_ioctl(req, 0, NULL, 0);

@@ -196,8 +196,7 @@ int relay_start(const char *mount, const char *path, uint64_t revision,
 		if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 &&
 		    getppid() == parent && dup2(fds[1], STDOUT_FILENO) >= 0 &&
 		    chdir(mount) == 0) {
-			/* A stuck child must not keep the caller's pipes open.
-			 */
+			/* A stuck child must not hold the caller's pipes. */
 			(void)close(STDIN_FILENO);
 			closefrom(STDERR_FILENO);
 			relay(path, revision);

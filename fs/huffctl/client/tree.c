@@ -10,22 +10,16 @@
 
 #include "fs/huffctl/client/control.h"
 #include "store/base/check.h"
-#include "store/format/event_line.h"
 
 int tree_open(struct tree_stream **out, const char *mount)
 {
-	int fd = control_open(mount, TREE_FILE, O_RDWR);
-	const bool is_read_only = fd == -EROFS;
+	const int fd = control_open(mount, TREE_FILE, O_RDONLY);
 
-	if (is_read_only) {
-		fd = control_open(mount, TREE_FILE, O_RDONLY);
-	}
 	if (fd < 0) {
 		return fd;
 	}
 	*out = check_calloc(1, sizeof(**out));
 	(*out)->fd = fd;
-	(*out)->is_read_only = is_read_only;
 	(*out)->path[0] = '.';
 	return 0;
 }
@@ -36,21 +30,19 @@ void tree_close(struct tree_stream *stream)
 	free(stream);
 }
 
-int tree_request(struct tree_stream *stream, uint64_t revision, const char *op,
-		 const char *path)
+int tree_request(struct tree_stream *stream, uint64_t revision,
+		 int64_t value_max, const char *path)
 {
-	char line[EVENT_LINE_MAX];
-	const size_t len =
-		event_line_format(line, revision, op, path, strlen(path));
+	struct tree_query query = {.revision = revision,
+				   .value_max = (uint64_t)MAX(value_max, 0),
+				   .top_only = value_max == TREE_TOP_ONLY};
 
-	stream->value_left = stream->at = stream->len = 0;
-	if (!stream->is_read_only) {
-		return write(stream->fd, line, len) < 0 ? -errno : 0;
-	}
-	if (len > _IOC_SIZEMASK) {
+	if (strlen(path) >= sizeof(query.path)) {
 		return -ENAMETOOLONG;
 	}
-	return ioctl(stream->fd, TREE_IOCTL(len), line) < 0 ? -errno : 0;
+	(void)stpcpy(query.path, path);
+	stream->value_left = stream->at = stream->len = 0;
+	return ioctl(stream->fd, TREE_IOCTL, &query) < 0 ? -errno : 0;
 }
 
 /* Copies the next bytes to `to`, or skips them if that is NULL. */

@@ -18,7 +18,6 @@ struct tree_stream {
 
 	/* Private. */
 	int fd;
-	bool is_read_only;
 	uint64_t value_left;
 	size_t at;
 	size_t len;
@@ -32,9 +31,15 @@ struct tree_stream {
 int tree_open(struct tree_stream **out, const char *mount);
 void tree_close(struct tree_stream *stream);
 
-/* Begins a request, and abandons the last. `op` is TREE_LIST or the like. */
-int tree_request(struct tree_stream *stream, uint64_t revision, const char *op,
-		 const char *path);
+/* As `value_max`: neither a value, nor a record below the top. */
+enum { TREE_TOP_ONLY = -1 };
+
+/*
+ * Begins a request, and abandons the last. Values of more than `value_max`
+ * bytes are left out.
+ */
+int tree_request(struct tree_stream *stream, uint64_t revision,
+		 int64_t value_max, const char *path);
 
 /*
  * Returns 1 at the next record, and skips what is left of the last value.

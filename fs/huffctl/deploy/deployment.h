@@ -177,10 +177,10 @@ struct reader {
 struct reader reader_open(const struct path *path, uint64_t revision);
 
 /*
- * Begins a request for a path below the mount, and reads its first record.
+ * Calls tree_request() for a path below the mount, and reads the first record.
  * Returns 0 or a negative errno.
  */
-int reader_select(const struct reader *r, const char *op, const char *path);
+int reader_select(const struct reader *r, int64_t value_max, const char *path);
 
 /* The listing of a missing source is empty. */
 struct list reader_list(const struct reader *r);

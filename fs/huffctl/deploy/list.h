@@ -45,8 +45,7 @@ struct list {
 	for (struct item * (it) = (tree)->items;                               \
 	     (it) != NULL && (it) < (tree)->items + (tree)->n; (it)++)
 
-/* LIST_TYPES is faster, but of files other than directories has only the type.
- */
+/* LIST_TYPES is faster. It gives attributes only for directories. */
 enum list_detail { LIST_ALL, LIST_TYPES };
 
 /* Lists the directory `fd`. If `fd` is -ENOENT, the listing is empty. */

@@ -21,9 +21,9 @@ struct reader reader_open(const struct path *path, uint64_t revision)
 	return r;
 }
 
-int reader_select(const struct reader *r, const char *op, const char *path)
+int reader_select(const struct reader *r, int64_t value_max, const char *path)
 {
-	int rv = tree_request(r->stream, r->revision, op, path);
+	int rv = tree_request(r->stream, r->revision, value_max, path);
 
 	if (rv == 0) {
 		rv = tree_next(r->stream);
@@ -47,7 +47,7 @@ static bool restrict_to_parent_access(struct item *top, const struct reader *r)
 
 		(void)snprintf(parent, sizeof(parent), "%.*s", (int)len, path);
 		step_must_errno(
-			reader_select(r, TREE_STAT, len > 0 ? parent : "."),
+			reader_select(r, TREE_TOP_ONLY, len > 0 ? parent : "."),
 			"read a parent of", path);
 		if ((dir->mode & S_IXGRP) != 0 && (dir->mode & S_IXOTH) != 0) {
 			continue;
@@ -87,7 +87,7 @@ static bool is_in_git(const char *path)
 
 struct list reader_list(const struct reader *r)
 {
-	int rv = reader_select(r, TREE_LIST, r->path->relative);
+	int rv = reader_select(r, 0, r->path->relative);
 	struct list tree = {.fd = -1};
 	char label[2 * PATH_MAX];
 	size_t n = 0;

@@ -42,7 +42,7 @@ static void digest_source(void *survey)
 	s->is_blind = true;
 	reader = reader_open(s->source, s->revision);
 	s->is_blind = false;
-	if (reader_select(&reader, TREE_STAT, ".") != 0) {
+	if (reader_select(&reader, TREE_TOP_ONLY, ".") != 0) {
 		reader.revision = 0; /* It was pruned, or the history is off. */
 	}
 	tree = reader_list(&reader);
@@ -366,8 +366,7 @@ static int compare_places(const void *left, const void *right)
 			  : strcmp(a->source.relative, b->source.relative);
 }
 
-/* Returns whether the row may be that of the machine which this one replaces.
- */
+/* Returns whether the row may be from the machine that this one replaces. */
 static bool may_be_lost(const struct reports_row *row, bool replaces)
 {
 	return (row->member == NULL || (replaces && !row->member->online)) &&

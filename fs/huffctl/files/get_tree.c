@@ -336,14 +336,13 @@ static int attempt_bulk(struct walk *w, const struct mount_call *call)
 	struct tree_stream *tree;
 	int rv;
 
-	/* The daemon may not be upgraded yet, or a sandbox may hide the file.
-	 */
+	/* The daemon may be older, or a sandbox may hide the file. */
 	if (geteuid() != 0 || tree_open(&tree, call->mount) != 0) {
 		return -EOPNOTSUPP;
 	}
 	rv = begin_entries(w);
 	if (rv == 0) {
-		rv = tree_request(tree, 0, TREE_READ, call->file);
+		rv = tree_request(tree, 0, GET_VALUE_MAX, call->file);
 	}
 	while (rv == 0 && (rv = tree_next(tree)) > 0) {
 		rv = add_record(w, tree);

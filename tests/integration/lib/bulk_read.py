@@ -6,6 +6,7 @@ SLOW is a read-only bind mount of MOUNT, whose .ctl/tree is hidden. So get -r wa
 log reads every event. That is the reference.
 """
 import errno
+import fcntl
 import json
 import os
 import random
@@ -18,6 +19,7 @@ import time
 scenario, HUFFCTL, MOUNT, SLOW, SEED, ROUNDS = sys.argv[1:]
 ROUNDS = int(ROUNDS)
 RANDOM = random.Random(int(SEED))
+QUERY = struct.Struct("=3Q4096s")
 RECORD = struct.Struct("=4I4Q2q")
 NAMES = [b"a", b"a-b", b"a0", b"b", b" \xff\n\\", b".huffctl-put-0123456789abcdef", b"n" * 255]
 SIZES = [0, 1, 100, 2048, 2049, 16384, 16385, 32768, 32769, 140000]
@@ -98,9 +100,15 @@ def change(top):
             raise
 
 
-def request(line):
-    file = open(".ctl/tree", "r+b", buffering=0)
-    file.write(line)
+def ask(file, path, tree=0, value_max=1 << 40):
+    """Sends TREE_IOCTL."""
+    fcntl.ioctl(file, 1 << 30 | QUERY.size << 16 | ord("H") << 8 | 0xf0,
+                bytearray(QUERY.pack(tree, value_max, 0, path)))
+
+
+def request(*query):
+    file = open(".ctl/tree", "rb", buffering=0)
+    ask(file, *query)
     return file
 
 
@@ -149,13 +157,13 @@ def trees():
     for _ in range(ROUNDS):
         for _ in range(25):
             change(b"t")
-        op, value_max = RANDOM.choice([(b"list", 0), (b"small", 32768), (b"read", 1 << 40)])
-        recorded.append((revision(), op, describe(b"t", value_max)))
+        value_max = RANDOM.choice([0, 32768, 1 << 40])
+        recorded.append((revision(), value_max, describe(b"t", value_max)))
         for path in b".", b"t", RANDOM.choice(paths_below(b"t")), b"t/missing/a":
             compare("get", "-r", *RANDOM.choice([[], ["--json"]]), b"./" + path)
-    for tree, op, expected in recorded:
-        with request(b"%d %s t\n" % (tree, op)) as file:
-            assert parse(file.read()) == (expected, tree), (tree, op)
+    for tree, value_max, expected in recorded:
+        with request(b"t", tree, value_max) as file:
+            assert parse(file.read()) == (expected, tree), (tree, value_max)
     put_all([f"many/{i % 7}/{i}" for i in range(300)])
     (status, keys, _), share = compare("get", "-r", "many")
     assert status == 0 and keys.count(b"\n") == 300 and share < 0.1, share
@@ -167,7 +175,10 @@ def limits():
     write("huge/key", b"")
     os.truncate("huge/key", (64 << 20) + 1)
     assert b'"huge/key": a value above' in compare("get", "-r", "huge")[0][2]
-    os.unlink("huge/key")
+    os.rename("huge/key", "huge/.huffctl-put-0123456789abcdef")
+    result, requests = run(MOUNT, ["get", "-r", "huge"])
+    assert result[0] == 0 and requests < 100, f"a temporary file took {requests} reads"
+    os.unlink("huge/.huffctl-put-0123456789abcdef")
     parent = "/".join(["long"] + ["d" * 250] * 16)
     os.makedirs(parent)
     directory = os.open(parent, os.O_PATH)
@@ -181,12 +192,13 @@ def limits():
 
 def refusals():
     """A bad request fails, and so does each read after it."""
-    for line, error in [(b"0 read t", "EINVAL"), (b"0 walk t\n", "EINVAL"),
-                        (b"0 read missing\n", "ENOENT"), (b"0 read many/0/0/a\n", "ENOTDIR"),
-                        (b"%d read t\n" % (revision() + 1), "ENODATA")]:
-        with request(b"0 list t\n") as file:
-            assert error_of(file.write, line) == error, line
-            assert error_of(file.read, 100) == error, line
+    for query, error in [([b"t/" * 2048], "ENAMETOOLONG"), ([b"missing"], "ENOENT"),
+                         ([b"many/0/0/a"], "ENOTDIR"), ([b"t", revision() + 1], "ENODATA")]:
+        with request(b"t") as file:
+            assert error_of(ask, file, *query) == error, query
+            assert error_of(file.read, 100) == error, query
+    with request(b"t") as file:
+        assert not file.isatty()
     for lines in b"0 select t", b"0 read t\n", b"0 select t\n" * 4:
         with open(".ctl/events", "r+b", buffering=0) as file:
             assert error_of(file.write, lines) == "EINVAL", lines
@@ -197,7 +209,7 @@ def stopped():
     keys = [f"wide/{i % 5}/{RANDOM.getrandbits(32):0200}" for i in range(1000)]
     put_all(keys, "old")
     tree = revision()
-    readers = [request(b"0 read wide\n") for _ in range(5)]
+    readers = [request(b"wide") for _ in range(5)]
     heads = [file.read(1000) for file in readers]
     put_all(keys, "new")
     os.rename("wide/0", "wide/1/moved")
@@ -211,18 +223,19 @@ def stopped():
 
 def expiry():
     """A reader that stops for a minute gets an error, and not the end of the tree."""
-    with request(b"0 read wide\n") as file:
+    with request(b"wide") as file:
         file.read(1000)
         time.sleep(63)
         assert error_of(file.read, 1000) == "ESTALE"
 
 
 def reload():
-    """A reload ends a request with an error."""
-    with request(b"0 read wide\n") as file:
+    """After a reload, both a read and a new request fail with ESTALE."""
+    with request(b"wide") as file:
         file.read(1000)
         subprocess.run([HUFFCTL, "reload", "--mount", MOUNT], check=True, cwd="/")
         assert error_of(file.read, 1000) == "ESTALE"
+        assert error_of(ask, file, b"wide") == "ESTALE"
 
 
 def histories():

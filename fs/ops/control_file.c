@@ -303,6 +303,7 @@ const char *control_outcome(int status)
  * Other files get the error that libfuse sends if there is no handler. The
  * metrics omit all ioctls, because each isatty(3) would count as an error.
  */
+/* libfuse sets the parameters. NOLINTNEXTLINE(readability-function-size) */
 void fs_op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned command, void *,
 		 struct fuse_file_info *fi, unsigned, const void *buf,
 		 size_t size, size_t)

@@ -183,12 +183,16 @@ def log():
 
 
 def progress():
+    """On a read-only mount, the commands cannot skip the events of other paths."""
+    def on_terminal(command):
+        return shell(f"unshare -m script -qec '{command}' /dev/null </dev/null")
+
+    slowly = f"mount -o remount,bind,ro {MOUNT} && "
     for command in ("huffctl log key", "huffctl undo key"):
-        plain = shell(command).replace(b"\n", b"\r\n")
-        shown = shell(f"script -qec '{command}' /dev/null </dev/null")
+        shown = on_terminal(slowly + command)
         line = rb"\r\033\[Kreading the history at revision \d+\.\.\.\r\033\[K"
-        assert re.subn(line, b"", shown) == (plain, 1), shown
-        assert shell(f"script -qec '{command} | cat' /dev/null </dev/null") == plain
+        assert re.subn(line, b"", shown) == (on_terminal(command), 1), shown
+        assert on_terminal(f"{slowly}{command} | cat") == shell(command).replace(b"\n", b"\r\n")
 
 
 def forget():

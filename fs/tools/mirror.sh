@@ -209,9 +209,11 @@ copy_paths() {
 copy_changes() {
 	comm -z -12 "$1/index" "$2/index" >"$2/kept" &&
 		comm -z -13 "$1/index" "$2/index" >"$2/added" || return
+	# The cp of uutils applies the umask to a file that it links, and needs -p to leave its
+	# special bits.
 	paths 'd [0-9]+' <"$2/index" | env -C "$2/tree" xargs -0r mkdir -p &&
-		paths 'f [0-9]+' <"$2/kept" | env -C "$1/tree" xargs -0r cp -l --parents -t "$2/tree" ||
-		return
+		paths 'f [0-9]+' <"$2/kept" |
+		(umask 0 && env -C "$1/tree" xargs -0r cp -lp --parents -t "$2/tree") || return
 	# rsync needs all names of a file to link them. It skips those that exist.
 	{ paths '. [0-9]+' <"$2/added" && paths '[^f] [0-9]+|f [2-9]|f [0-9]{2,}' <"$2/kept"; } |
 		copy_paths -H . "$2/tree" || return
@@ -479,10 +481,11 @@ remove_old() {
 # follows symbolic links below --link-dest, so it must not get a copy that has any, or
 # that other users can change. WORK is the path from COPY to $work.
 renew_basis() {
-	# Create the directories first: with -l, the cp of uutils creates no parents.
+	# With -l, the cp of uutils creates no parents, and applies the umask to the files.
+	# Its -p would give the basis the owner and mode of COPY.
 	rm -rf "$work/basis" && mkdir -m 700 "$work/basis" &&
 		env -C "$1" find . -type d -exec env -C "$2/basis" mkdir -p {} + 2>/dev/null &&
-		env -C "$1" find . -type f -exec cp -l --parents -t "$2/basis" {} + 2>/dev/null &&
+		(umask 0 && env -C "$1" find . -type f -exec cp -l --parents -t "$2/basis" {} +) 2>/dev/null &&
 		rm -rf "$STORE/basis" && mv "$work/basis" "$STORE" ||
 		say "warning: cannot update $STORE/basis, so unchanged files may be fetched again"
 }

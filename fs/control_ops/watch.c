@@ -377,21 +377,24 @@ static unsigned watch_poll(void *state, struct fuse_pollhandle **poll)
 
 /* ---- Resuming and narrowing ----------------------------------------- */
 
-/* Carries out an "only" request. Returns false if `buf` is not one. */
-static bool narrow(struct watch_stream *s, const char *buf, size_t size)
+static int watch_ioctl(void *state, unsigned command, const void *buf,
+		       size_t size)
 {
-	const size_t skip = strlen(EVENT_LINE_ONLY);
+	struct watch_stream *s = state;
+	const char *paths = buf;
 
-	if (!s->is_detailed || size <= skip || size > ONLY_BYTES_MAX ||
-	    memcmp(buf, EVENT_LINE_ONLY, skip) != 0 || buf[size - 1] != '\0') {
-		return false;
+	if (!s->is_detailed || command != EVENT_ONLY_IOCTL(size)) {
+		return -ENOTTY;
+	}
+	if (size == 0 || size > ONLY_BYTES_MAX || paths[size - 1] != '\0') {
+		return -EINVAL;
 	}
 	mutex_lock(&s->lock);
 	free(s->only);
-	s->only_len = size - skip;
-	s->only = memcpy(check_malloc(s->only_len), buf + skip, s->only_len);
+	s->only_len = size;
+	s->only = memcpy(check_malloc(size), paths, size);
 	mutex_unlock(&s->lock);
-	return true;
+	return 0;
 }
 
 static void watch_write(fuse_req_t req, uint64_t ino, const char *buf,
@@ -403,10 +406,6 @@ static void watch_write(fuse_req_t req, uint64_t ino, const char *buf,
 	struct watcher *old;
 	int rv = 0;
 
-	if (narrow(s, buf, size)) {
-		(void)fuse_reply_write(count_success(req), size);
-		return;
-	}
 	mutex_lock(&s->lock);
 	old = s->watcher;
 	if (old == NULL) {
@@ -607,6 +606,7 @@ const struct control_ops watch_ops = {
 	.passes_barrier = true,
 	.read = watch_read,
 	.write = watch_write,
+	.ioctl = watch_ioctl,
 	.poll = watch_poll,
 	.release = watch_release,
 	.save = watch_save,

@@ -12,6 +12,7 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/ioctl.h>
 
 #include "store/format/event.h"
 
@@ -25,9 +26,9 @@ enum {
 /* With a revision after it, the attribute that waits; see fs/ops/wait.h. */
 #define EVENT_WAIT_XATTR "user.huffleraft.wait."
 
-/* Narrowing .ctl/watch, and its notice; see huffleraft-control(7). */
-#define EVENT_LINE_ONLY    "only "
-#define EVENT_LINE_SKIPPED "skipped"
+/* Narrowing .ctl/watch, and its notice; see fs/control_ops/watch.h. */
+#define EVENT_ONLY_IOCTL(len) _IOC(_IOC_WRITE, 'H', 0xf1, len)
+#define EVENT_LINE_SKIPPED    "skipped"
 
 /*
  * The OP with which a reader of .ctl/events selects a path, how many it may

@@ -235,7 +235,7 @@ is_not_woken() {
 }
 
 start_learner() {
-	launch_node 3 --keep-mount --learner --join "$(address_of 1)" && node_serves 3
+	launch_node 3 --keep-mount --learner --join "$(address_of 1)" "$@" && node_serves 3
 }
 
 # A change that node 3 has not applied would be a gap after its restart, and rightly so.
@@ -257,6 +257,13 @@ must "its node is reloaded, and restarts" \
 must "the watcher is back again" poll is 2 grep -c "online daemon" "$WORK/calm.out"
 check "it reports the next change" eval 'change "rmdir calm" && prints calm "delete calm"'
 check "skipped events cause no gap at a restart without the history" lacks gap cat "$WORK/calm.out"
+must "its node becomes read-only" eval 'stop_node_of 3 && start_learner -o ro'
+must "the watcher is back there" poll is 3 grep -c "online daemon" "$WORK/calm.out"
+check "changes elsewhere do not wake a watcher on a read-only mount" is_not_woken
+must "the read-only node restarts" eval 'change_elsewhere && stop_node_of 3 && start_learner -o ro'
+must "the watcher is back once more" poll is 4 grep -c "online daemon" "$WORK/calm.out"
+check "it reports the next change there" eval 'change "touch calm" && poll is 2 grep -c "create calm" "$WORK/calm.out"'
+check "skipped events cause no gap on a read-only mount" lacks gap cat "$WORK/calm.out"
 check "it ends" ends_on calm TERM 143
 must "the third node stops" stop_node_of 3
 

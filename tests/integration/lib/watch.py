@@ -4,6 +4,7 @@
 Usage: watch.py CASE MOUNT OTHER [ARGUMENT...]. A case watches at MOUNT and
 makes its changes at OTHER.
 """
+import ctypes
 import errno
 import os
 import resource
@@ -213,16 +214,23 @@ def many_watchers(pid, kib_max):
     expect(errno.ENFILE, watch)
 
 
+def narrow(fd, paths):
+    """Sends EVENT_ONLY_IOCTL. fcntl.ioctl() would refuse more than 1 KiB."""
+    if ctypes.CDLL(None, use_errno=True).ioctl(fd, 0x400048F1 | len(paths) << 16, paths) != 0:
+        raise OSError(ctypes.get_errno(), "ioctl")
+
+
 def narrows():
     """Only .ctl/watch takes the request, and reports what it has skipped at last."""
-    expect(errno.EINVAL, os.write, watch(), b"only a\0")
+    expect(errno.ENOTTY, narrow, watch(), b"a\0")
     for name in "n", "n/a", "n/b", "n/c":
         os.mkdir(f"{OTHER}/{name}")
-    fd = os.open(MOUNT + "/.ctl/watch", os.O_RDWR)
-    for request in b"only ", b"only n/a", b"only " + b"a" * 8187 + b"\0":
-        expect(errno.EINVAL, os.write, fd, request)
-    os.write(fd, b"only " + b"a" * 8186 + b"\0")
-    os.write(fd, b"only n/a\0n/b\0")
+    fd = os.open(MOUNT + "/.ctl/watch", os.O_RDONLY)
+    assert not os.isatty(fd)
+    for paths in b"", b"n/a", b"a" * 8192 + b"\0":
+        expect(errno.EINVAL, narrow, fd, paths)
+    narrow(fd, b"a" * 8191 + b"\0")
+    narrow(fd, b"n/a\0n/b\0")
     for name in "n/c", "n/a", "n", "n/b", "n/c":
         os.utime(f"{OTHER}/{name}")
     last = revision()

@@ -38,6 +38,7 @@ struct inotify {
 	/* Constant. */
 	struct requests *requests;
 	struct invalidator *invalidator;
+	bool suspects_fanotify; /* In any call that is not identified. */
 	/* Directories renamed up to this revision have had their IN_CREATE. */
 	_Atomic uint64_t moves_replayed;
 
@@ -327,12 +328,15 @@ static bool read_batch(struct inotify *inotify)
 
 static void save_record(struct inotify *inotify) REQUIRES(inotify->lock)
 {
+	const struct saved_inotify *saved = &inotify->record.inotify;
 	struct known *known = &inotify->replay.known;
 
 	ledger_put(known->files->ledger, &inotify->record.slot,
 		   &inotify->record);
-	atomic_store(&known->tracks_watches,
-		     inotify->record.inotify.tracks_watches != 0);
+	atomic_store(&inotify->replay.needs_mount,
+		     saved->has_fanotify != 0 || (saved->tracks_watches == 0 &&
+						  inotify->suspects_fanotify));
+	atomic_store(&known->tracks_watches, saved->tracks_watches != 0);
 }
 
 static void record_revision(struct inotify *inotify)
@@ -408,6 +412,7 @@ int inotify_start(struct inotify **out, const struct inotify_config *config)
 	replay->session = config->session;
 	replay->mountpoint = config->mountpoint;
 	replay->caches = config->invalidator->cache_s > 0;
+	inotify->suspects_fanotify = config->is_explicit || replay->caches;
 	replay->device = config->device;
 	replay->logger = config->logger;
 	replay->answers.fuse_fd = fuse_session_fd(config->session);
@@ -521,9 +526,11 @@ void inotify_detect_watch(struct inotify *inotify, const struct request *r)
 	watch = caller_watch(r->tid);
 	if (watch == CALLER_WATCHES_INODE) {
 		known_note_watch(&inotify->replay.known, r->ino);
-	} else if (watch == CALLER_MAY_WATCH_ALL) {
+	} else if (watch != CALLER_WATCHES_NOTHING) {
 		mutex_lock(&inotify->lock);
 		inotify->record.inotify.tracks_watches = false;
+		inotify->record.inotify.has_fanotify |=
+			watch == CALLER_USES_FANOTIFY;
 		save_record(inotify);
 		mutex_unlock(&inotify->lock);
 		logger_event(inotify->replay.logger, LOGGER_INFO,

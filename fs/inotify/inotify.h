@@ -35,6 +35,10 @@
  * local program has used a file, its removal or renaming is repeated even
  * without a watch.
  *
+ * fanotify needs the helper's calls on the mount itself, which they keep busy
+ * (mount_copy.h). An unidentified call is rarely fanotify_mark(2), so it counts
+ * as one only if the option is explicit, or with -o cache.
+ *
  * `inotify` is NULL if the option is off, and every function accepts that.
  *
  * Thread: any, unless a prototype says otherwise.
@@ -54,6 +58,7 @@ struct inotify_config {
 	struct fuse_session *session;
 	const char *mountpoint;
 	dev_t device;
+	bool is_explicit; /* The option is set, and not only the default. */
 	struct invalidator *invalidator;
 	struct files *files;
 	struct generations *generations;

@@ -65,6 +65,7 @@ struct replay {
 	struct answers answers;
 	char path[PATH_MAX];
 	atomic_bool cancelled;
+	atomic_bool needs_mount; /* See struct call. */
 
 	struct mutex lock;
 	/* The file that the helper opens for writing, and OPENs that wait. */

@@ -70,7 +70,7 @@ struct saved_ref {
 };
 
 struct saved_inotify {
-	uint64_t replayed, tracks_watches;
+	uint64_t replayed, tracks_watches, has_fanotify;
 };
 
 /* An open file, whose pages may be cached. */

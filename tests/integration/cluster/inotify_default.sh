@@ -36,6 +36,25 @@ catch_helper() {
 	return 1
 }
 
+# unmounts_beside_writes SUBJECT: unmounts node 2 in the middle of a call of its helper.
+unmounts_beside_writes() {
+	in_background sh -c 'while echo x >"$0/key"; do :; done' "$M1"
+	HELPER=$(helper)
+	POLL_PERIOD=0 must "the helper is caught in a call" poll catch_helper
+	check "fusermount3 -u of $1 works beside remote writes" limit fusermount3 -u "$M2"
+	kill -CONT "$HELPER"
+	NODE_PID=$(pid_of 2)
+	check "the unmount stops $1 while the writes go on" ends_with 0
+	end_process "$BACKGROUND"
+}
+
+# Only a daemon with CAP_SYS_PTRACE can inspect a program after PR_SET_DUMPABLE.
+call_unidentified() {
+	limit python3 -c 'import ctypes, os, sys
+ctypes.CDLL(None).prctl(4, 0)
+os.listdir(sys.argv[1])' "$M2" && has_logged inotify-everywhere 2
+}
+
 if [ "${1:-}" = released ]; then
 	. "$(dirname "$0")/../lib/release_lib.sh"
 	select_release "$2"
@@ -58,15 +77,13 @@ must "node 2 restarts" eval 'stop_node_of 2 && start'
 check "a node without the setting raises an event for a remote change" notices
 end_watcher
 
-if is_inspectable && { [ "$(id -u)" = 0 ] || unshare -Um true 2>/dev/null; }; then
-	in_background sh -c 'while echo x >"$0/key"; do :; done' "$M1"
-	HELPER=$(helper)
-	POLL_PERIOD=0 must "the helper is caught in a call" poll catch_helper
-	check "fusermount3 -u works beside remote writes" limit fusermount3 -u "$M2"
-	kill -CONT "$HELPER"
-	NODE_PID=$(pid_of 2)
-	check "the unmount stops the node while the writes go on" ends_with 0
-	end_process "$BACKGROUND"
+if [ "$(id -u)" = 0 ] || unshare -Um true 2>/dev/null; then
+	unmounts_beside_writes "a node"
+	prefix_of() {
+		[ "$(id -u)" != 0 ] || echo setpriv --bounding-set -sys_ptrace
+	}
+	must "node 2 meets a caller that it cannot inspect" eval 'start && poll call_unidentified'
+	unmounts_beside_writes "a node that cannot inspect its callers"
 else
 	skip "fusermount3 -u works beside remote writes" "the helper can use no copy of the mount"
 	must "node 2 stops" stop_node_of 2

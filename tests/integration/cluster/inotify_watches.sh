@@ -23,7 +23,8 @@ fi
 NODE_OPTIONS="$NODE_OPTIONS --request-timeout $((30 * TIME_FACTOR))s"
 must "node 1 starts" start_cluster 1
 install_program "$BUILT"
-NODE_OPTIONS="$NODE_OPTIONS --keep-mount --inotify $*"
+DEFAULT_OPTIONS="$NODE_OPTIONS --keep-mount $*"
+NODE_OPTIONS="$DEFAULT_OPTIONS --inotify"
 launch_node 2 --learner --join "$(address_of 1)"
 must "node 2 joins" node_serves 2
 
@@ -182,6 +183,11 @@ else
 	skip "a watch by int 0x80 sees a write" "this needs amd64"
 fi
 
+NODE_OPTIONS=$DEFAULT_OPTIONS
+check "without --inotify, fanotify on the mount survives a reload" \
+	alone survives "$RELOAD" fanotify "$M2" mount
+NODE_OPTIONS="$DEFAULT_OPTIONS --inotify"
+
 # The daemon may inspect only the programs that have no more capabilities.
 prefix_of() {
 	echo setpriv --bounding-set -sys_ptrace
@@ -193,6 +199,9 @@ case $* in
 *cache=*) ;;
 *) check "the daemon logs that all inodes count as watched" grep inotify-everywhere "$NODE_LOG" ;;
 esac
+NODE_OPTIONS=$DEFAULT_OPTIONS
+check "without --inotify, an uninspectable program's watch sees a write" \
+	alone sees "$WRITE" inotify "$M2/d"
 
 check "the nodes stop" stop_cluster
 finish

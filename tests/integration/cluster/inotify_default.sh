@@ -96,6 +96,20 @@ if [ "$(id -u)" = 0 ] && [ -z "$SANITIZER" ]; then
 	check "that node warns that it raises no events" poll has_logged "inotify-lost .*needs /proc" 3
 	must "that node stops" poll has_logged " stopped " 3
 fi
+# /proc/self/exe is then the loader, which cannot be the helper. A static program has none.
+LOADER=$(ldd "$BUILT" 2>/dev/null | grep -o '/[^ ]*/ld-[^ ]*' | tail -n 1)
+if [ -n "$LOADER" ] && [ -z "$SANITIZER" ]; then
+	prefix_of() {
+		echo "$LOADER"
+	}
+	must "a node starts through the dynamic loader" eval 'launch_node 2 && node_serves 2'
+	check "that node warns that its helper cannot start" has_logged "inotify-lost .*cannot start" 2
+	must "that node stops" stop_node_of 2
+	check "with --inotify, that node fails to start" refuses 1 "mounting on" --inotify
+fi
+prefix_of() {
+	:
+}
 check "a read-only mount starts without the setting" start -o ro
 check "the nodes stop" stop_cluster
 finish

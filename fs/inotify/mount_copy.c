@@ -59,6 +59,8 @@ int mount_copy_open(const char *mountpoint)
 {
 	/* Do not try again, because a security policy may log each refusal. */
 	static bool has_failed;
+	const struct sigaction action = {.sa_handler = expired_cb,
+					 .sa_flags = SA_RESTART};
 
 	mask_timer(SIG_BLOCK);
 	if (copy_fd < 0 && !has_failed) {
@@ -67,7 +69,7 @@ int mount_copy_open(const char *mountpoint)
 			copy_fd = clone_unprivileged(mountpoint);
 		}
 		has_failed = copy_fd < 0;
-		(void)signal(SIGALRM, expired_cb);
+		(void)sigaction(SIGALRM, &action, NULL);
 		(void)ualarm(LIFETIME_US, 0);
 	}
 	return dup(copy_fd);

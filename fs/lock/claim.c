@@ -197,9 +197,11 @@ static int settle(struct claims *claims, const struct claim_request *c,
 	if (c->asked.asked_in != 0) {
 		claim->asked_in = c->asked.asked_in;
 	}
-	if (is_mapped &&
-	    (status == -ETXTBSY ||
-	     (status == 0 && c->base.inode.written > c->asked.since))) {
+	if (is_mapped && (status == -ETXTBSY ||
+			  (status == 0 &&
+			   page_cache_foreign_written(
+				   claims->page_cache, claim->key.ino,
+				   c->base.inode.written) > c->asked.since))) {
 		claim->is_lost = true;
 		claim->held_in = 0;
 		unlock(claims, claim);

@@ -44,7 +44,7 @@ void claims_note_program(struct claims *claims, const struct request *r);
 
 /*
  * Records that r's file is mapped, although it may have no claim. The claim is
- * lost if the file's contents change after the log index `since`.
+ * lost if another node changes the file's contents after the log index `since`.
  */
 void claims_note_mapping(struct claims *claims, const struct request *r,
 			 uint64_t since);

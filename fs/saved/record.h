@@ -73,9 +73,9 @@ struct saved_inotify {
 	uint64_t replayed, tracks_watches, has_fanotify;
 };
 
-/* An open file, whose pages may be cached. */
+/* An open file, whose pages may be cached. `written` is their version, or 0. */
 struct saved_pages {
-	uint64_t ino, handles, writers;
+	uint64_t ino, handles, writers, written;
 };
 
 /* A cached name in directory `ino`. Without bytes: the attributes of `ino`. */

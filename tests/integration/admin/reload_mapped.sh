@@ -2,7 +2,7 @@
 #
 # Tests that a reload starts no write-back while writes fail, without a quorum or on
 # a full disk. It would lose the stores to a mapping. A full disk that blocks no
-# write must not delay the write-back.
+# write must not delay the write-back, and a delayed one must not erase a remote change.
 #
 # Usage: reload_mapped.sh [OPTION...]     for the node that reloads
 
@@ -75,6 +75,20 @@ reload_node_2
 must "node 1 stops" stop_node_of 1
 must "it returns with free space" start_node_1
 check_recovery other
+
+# A full disk allows a truncation, but delays the write-back until after the reload.
+store_unsynced changed
+must "node 1 stops" stop_node_of 1
+must "it returns with a full disk" start_node_1 --disk-reserve 1000TiB
+must "writes fail" writes_fail
+must "node 2 knows that" poll limit grep -q "disk" "$WORK/m2/.health"
+must "node 1 cuts the file off" limit truncate -s 2 "$WORK/m1/changed"
+must "node 2 has that change" limit cat "$WORK/m2/.revision"
+reload_node_2
+must "node 1 stops" stop_node_of 1
+must "it returns with free space" start_node_1
+check "a store that predates a remote change and a reload is refused" job_ends changed 135
+check "that change stays" is ol limit cat "$WORK/m1/changed"
 
 store_unsynced own
 echo "disk-reserve = 1000TiB" >"$WORK/n2.conf"

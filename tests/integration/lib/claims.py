@@ -246,14 +246,20 @@ def a_write_back_claims_a_mapping_that_became_writable(a, b):
     equal(get(b + "/k"), b"new")
 
 
+def stored_unclaimed(path):
+    """Returns a descriptor and a mapping with an unwritten "N" at its start."""
+    fd = opened(path)
+    pages = mmap.mmap(fd, 0)
+    with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as reader:
+        reader[0]  # The store below then causes no request.
+    pages[:1] = b"N"
+    equal(claims(path), [])
+    return fd, pages
+
+
 def a_store_without_a_claim_erases_no_remote_write(a, b):
     def store():
-        fd = opened(a + "/k")
-        pages = mmap.mmap(fd, 0)
-        reader = mmap.mmap(os.open(a + "/k", os.O_RDONLY), 0, prot=mmap.PROT_READ)
-        reader[0]  # The store below then causes no request.
-        pages[:1] = b"N"
-        equal(claims(b + "/k"), [])
+        _, pages = stored_unclaimed(a + "/k")
         os.pwrite(opened(b + "/k"), b"X", 2)
         fails(errno.ESTALE, pages.flush)
         equal(get(b + "/k"), b"olX")
@@ -261,6 +267,26 @@ def a_store_without_a_claim_erases_no_remote_write(a, b):
 
     put(a + "/k", b"old")
     start(store)()
+
+
+def a_store_without_a_claim_is_kept_beside_a_local_writer(a, b):
+    def write():
+        while not enough.is_set():
+            os.pwrite(fd, b"x", PAGE)
+            has_written.set()
+
+    for name in "01234":
+        put(f"{a}/{name}", bytes(2 * PAGE))
+        fd, pages = stored_unclaimed(f"{a}/{name}")
+        enough, has_written = threading.Event(), threading.Event()
+        writer = threading.Thread(target=write, daemon=True)
+        writer.start()
+        has_written.wait()
+        pages.close()  # Unlike msync, this does not wait for the writer's call.
+        enough.set()
+        writer.join()
+        os.fsync(fd)
+        equal(get(f"{b}/{name}")[:1], b"N")
 
 
 def a_store_without_a_claim_follows_local_and_earlier_writes(a, b):
@@ -440,6 +466,19 @@ def a_claim_outlasts_a_reload(a, b):
     until(lambda: not claims(b + "/k"))
 
 
+def a_store_without_a_claim_outlasts_a_local_write_and_a_reload(a, b):
+    put(a + "/k", bytes(2 * PAGE))
+    # A new process would write the page back when it closes its copy of the descriptor.
+    with subprocess.Popen(["sh", "-c", 'read -r _ && exec "$@"', "sh", os.environ["HUFFCTL"],
+                           "reload", "--mount", a], stdin=subprocess.PIPE) as reloader:
+        fd, pages = stored_unclaimed(a + "/k")
+        os.pwrite(fd, b"x", PAGE)
+        reloader.communicate(b"\n")
+    equal(reloader.returncode, 0)
+    pages.flush()
+    equal(get(b + "/k")[::PAGE], b"Nx")
+
+
 def counting_goes_on_through_reloads(a, b):
     def count(path):
         fd, pages = mapped(path)
@@ -613,6 +652,26 @@ def overtaken(a, b):
         close(*user)
     until(lambda: not claims(a + "/taken"))
     equal((mapped(a + "/changed")[1][:], mapped(a + "/taken")[1][:]), (b"new", b"old"))
+
+
+def snapshot(a, b):
+    """A's node misses more than the Raft log retains."""
+    def meanwhile():
+        os.pwrite(opened(b + "/theirs"), b"X", 1)
+        for _ in range(160):
+            put(b + "/filler", os.urandom(1024 * 1024))
+
+    users = []
+    for name in ("/ours", "/theirs"):
+        put(a + name, bytes(2 * PAGE))
+        users.append(stored_unclaimed(a + name))
+        os.pwrite(users[-1][0], b"x", PAGE)
+    pause(a, b, meanwhile)
+    until(lambda: b"checkpoint-installed" in get(os.path.dirname(DATA) + "/n3.log"))
+    until(lambda: b'"mapping"' in get(b + "/.locks"))
+    users[0][1].flush()
+    fails(errno.ESTALE, users[1][1].flush)
+    equal((get(b + "/ours")[:2], get(b + "/theirs")[:2]), (b"N\0", b"\0X"))
 
 
 def outage(a, b):

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "fs/file/lock_owner.h"
+#include "store/format/lockset.h"
 #include "store/format/version.h"
 
 struct claim_key {
@@ -350,12 +351,33 @@ void claims_release(struct claims *claims, uint64_t ino)
 	mutex_unlock(&claims->lock);
 }
 
+/* Returns true if a shared POSIX lock waits for nothing but a mapping. */
+static bool has_joiner(const struct claims *claims, const struct claim *claim)
+{
+	struct lockset set;
+	const int rv = store_lock_read(claims->cleanups->requests->store,
+				       claim->store_ino, &set);
+	bool found = false;
+
+	for (size_t i = 0; rv == 0 && i < set.n_waiting; i++) {
+		const struct store_lock *want = &set.waiting[i].lock;
+
+		found |= want->kind == LOCK_KIND_POSIX &&
+			 want->type == LOCK_TYPE_SHARED &&
+			 lockset_awaits_mapping(&set, want);
+	}
+	lockset_fini(&set);
+	return found;
+}
+
 /* The analyser misreads uthash's links. NOLINTBEGIN(*-analyzer-*) */
 void claims_release_all(struct claims *claims)
 {
 	mutex_lock(&claims->lock);
 	while (claims->by_key != NULL) {
-		unlock(claims, claims->by_key);
+		if (!has_joiner(claims, claims->by_key)) {
+			unlock(claims, claims->by_key);
+		}
 		remove_claim(claims, claims->by_key);
 	}
 	mutex_unlock(&claims->lock);

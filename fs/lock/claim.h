@@ -62,7 +62,11 @@ void claims_take(struct claims *claims, struct request *r, request_step step);
 
 /* Ends the file's claims if no handle needs them. Call it after a close. */
 void claims_release(struct claims *claims, uint64_t ino);
-/* Ends all claims, for the unmount. */
+/*
+ * Ends all claims, for the unmount. Call it before the locks are released. If a
+ * shared lock waits for a mapping, that claim lasts until the session ends, so
+ * that the waiter learns of the lost stores (fs/ops/lock.c).
+ */
 void claims_release_all(struct claims *claims);
 
 /* Asks for the claims that are missing. Thread: the work queue's tick. */

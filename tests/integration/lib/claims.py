@@ -20,6 +20,7 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from locks import getlk, is_busy, lock, opened, until, waits
 
@@ -540,6 +541,37 @@ def crash(a, b):
     assert os.path.exists(DATA + ".failed") or get(b + "/large") == data
 
 
+def joiners(a, b, ending=signal.SIGKILL):
+    """LMDB trusts the mapped file if it had to share its lock. Waits for A's restart."""
+    def wait_behind(name, type_):
+        put(a + name, b"old")
+        other = opened(b + name)
+        user = mapped(a + name)
+        lock(user[0], "ofd", type_)
+        user[1][:] = b"new"
+        assert is_busy(other, "ofd", "exclusive")
+        n = get(b + "/.locks").count(b'"waiting": true')
+        call = pool.submit(lock, other, "ofd", "shared")
+        until(lambda: get(b + "/.locks").count(b'"waiting": true') > n)
+        return user, call
+
+    with ThreadPoolExecutor() as pool:
+        user, call = wait_behind("/closed", "shared")
+        close(*user)
+        call.result()
+        equal(get(b + "/closed"), b"new")
+        joiner, standby = wait_behind("/joined", "shared"), wait_behind("/standby", "exclusive")
+        os.kill(daemon(), ending)
+        fails(errno.ETXTBSY, joiner[1].result)
+        assert b"may have lost stores" in get(b + "/.error")
+        lock(opened(b + "/joined"), "ofd", "exclusive", wait=False)
+        standby[1].result()
+
+
+def stopped(a, b):
+    joiners(a, b, signal.SIGTERM)
+
+
 # ---- Timeouts and faults -----------------------------------------------
 
 
@@ -670,7 +702,12 @@ def snapshot(a, b):
     until(lambda: b"checkpoint-installed" in get(os.path.dirname(DATA) + "/n3.log"))
     until(lambda: b'"mapping"' in get(b + "/.locks"))
     users[0][1].flush()
-    fails(errno.ESTALE, users[1][1].flush)
+    try:
+        users[1][1].flush()
+    except OSError as error:  # EIO if the inotify helper has caused the write-back.
+        assert error.errno in (errno.ESTALE, errno.EIO), error
+    else:
+        raise AssertionError("the lost store was not reported")
     equal((get(b + "/ours")[:2], get(b + "/theirs")[:2]), (b"N\0", b"\0X"))
 
 

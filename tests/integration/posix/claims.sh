@@ -24,6 +24,15 @@ run_case() {
 	limit python3 -B "$CASES" "$1" "$WORK/m${2:-3}" "$WORK/m1" "$WORK/d${2:-3}"
 }
 
+# restart_node_2 STATUS [OPTION...]: waits until a case has ended the node, and starts it.
+restart_node_2() {
+	NODE_PID=$(pid_of 2)
+	must "the node has exited" ends_with "$1"
+	shift
+	launch_node 2 "$@"
+	must "it serves again" node_serves 2
+}
+
 chmod 755 "$WORK"
 must "two nodes start" start_cluster 2 "$@"
 must "a third joins, and keeps its mount" join_node 3 --keep-mount "$@"
@@ -46,11 +55,17 @@ for name in $names; do
 done
 check_as_root "a user's put spares locks and mappings, and root's keeps the owner" run_case users
 check "a crash amid a write-back leaves nothing hanging, and hides no loss" run_case crash 2
-NODE_PID=$(pid_of 2)
-check "the killed node has exited" ends_with 137
-launch_node 2 "$@"
-must "it serves again" node_serves 2
+restart_node_2 137 "$@"
 check "its claim has ended" in_shell sh 'echo new >"$1"' "$WORK/m1/large"
+
+run_case joiners 2 >"$WORK/joiners.log" 2>&1 &
+job=$!
+restart_node_2 137 "$@"
+check "after a mapper's node crashes, a wait to share its lock fails, and a standby's succeeds" wait "$job"
+run_case stopped 2 >"$WORK/stopped.log" 2>&1 &
+job=$!
+restart_node_2 0 "$@"
+check "after a mapper's node stops, a wait to share its lock fails, and a standby's succeeds" wait "$job"
 
 check "the nodes stop" stop_cluster
 finish

@@ -428,7 +428,15 @@ NOT_ANALYSED void assert_on_apply(void)
 int thread_start(pthread_t *out, const char *name, void *(*)(void *), void *)
 {
 	CHECK(strcmp(name, "watch") == 0);
-	*out = pthread_self(); /* Joining it fails at once. */
+	*out = pthread_self();
+	return 0;
+}
+
+typeof(pthread_join) __wrap_pthread_join;
+
+int __wrap_pthread_join(pthread_t thread, void **)
+{
+	CHECK(pthread_equal(thread, pthread_self()));
 	return 0;
 }
 

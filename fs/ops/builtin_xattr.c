@@ -9,6 +9,7 @@
 
 #include "fs/config/parse.h"
 #include "store/base/check.h"
+#include "store/format/lockset.h"
 #include "store/history/history.h"
 
 #define PREFIX "user.huffleraft."
@@ -19,6 +20,7 @@ static const char *const names[BUILTIN_UNKNOWN] = {
 	[BUILTIN_REV] = PREFIX "rev",
 	[BUILTIN_MOD_BY] = PREFIX "mod_by",
 	[BUILTIN_FENCE] = PREFIX "fence",
+	[BUILTIN_LOCKED] = PREFIX "locked",
 	[BUILTIN_TREE] = PREFIX "tree",
 	[BUILTIN_TREE_TIME] = PREFIX "tree_time",
 	[BUILTIN_TTL] = EXPIRY_TTL_XATTR,
@@ -113,6 +115,28 @@ static int get_expiry(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 		       : format_number(out, expiry.ttl_ms, "ms");
 }
 
+/* A running program's claim does not count. */
+static int get_locked(struct fs *fs, uint64_t ino, char out[BUILTIN_VALUE_MAX])
+{
+	const char *value = NULL;
+	struct lockset set;
+	const int rv = store_lock_read(fs->store, ino, &set);
+
+	for (size_t i = 0; rv == 0 && i < set.n_held; i++) {
+		if (set.held[i].kind != LOCK_KIND_CLAIM) {
+			value = "lock";
+		} else if (set.held[i].type == LOCK_TYPE_EXCLUSIVE) {
+			value = "mapping";
+			break;
+		}
+	}
+	lockset_fini(&set);
+	if (value == NULL) {
+		return rv != 0 ? rv : -ENODATA;
+	}
+	return snprintf(out, BUILTIN_VALUE_MAX, "%s", value);
+}
+
 /*
  * Finds the time at which the tree reached `revision`. If the history keeps
  * that tree only as a named point, the time of the point is the best that is
@@ -180,6 +204,9 @@ ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
 	}
 	if (past_contains(ino) && xattr == BUILTIN_FENCE) {
 		return -ENODATA;
+	}
+	if (!past_contains(ino) && xattr == BUILTIN_LOCKED) {
+		return get_locked(fs, ino, out);
 	}
 	if (is_expiry(xattr)) {
 		return get_expiry(fs, xattr, ino, out);
@@ -320,7 +347,8 @@ int builtin_xattr_status(struct request *r, enum builtin_xattr xattr,
 	if (c->type == COMMAND_SET_EXPIRY) {
 		return explain(r, status, expiry_reason(r, status));
 	}
-	if (status == -ENODATA && builtin_xattr_always_exists(xattr)) {
+	if (status == -ENODATA &&
+	    (builtin_xattr_always_exists(xattr) || xattr == BUILTIN_LOCKED)) {
 		return explain(r, -EPERM,
 			       "not applied: this attribute is read-only");
 	}

@@ -106,8 +106,9 @@ static void getxattr_start(struct request *r, int status)
 	} else if (!builtin_xattr_always_exists(builtin) ||
 		   !deferred_resolve(&fs->files, r->ino, scope, r,
 				     getxattr_start)) {
-		r->must_be_current =
-			builtin == BUILTIN_REV || builtin == BUILTIN_FENCE;
+		r->must_be_current = builtin == BUILTIN_REV ||
+				     builtin == BUILTIN_FENCE ||
+				     builtin == BUILTIN_LOCKED;
 		fs_begin_read(r, r->ino, getxattr_after_barrier);
 	}
 }

@@ -345,6 +345,16 @@ def users(a, b):
     close(fd, pages)
     huffctl(0, "put", b + "/own/k", "yes", user=NOBODY)
 
+    put(a + "/other", b"")
+    other = opened(a + "/other")
+    for i in range(1001):  # More than .locks lists.
+        lock(other, "ofd", "shared", start=2 * i, length=1)
+    huffctl(0, "put", b + "/own/free", "old", user=NOBODY)
+    reader = os.open(a + "/own/free", os.O_RDONLY)
+    huffctl(0, "put", b + "/own/free", "new", user=NOBODY)
+    equal(os.pread(reader, 9, 0), b"old")  # Other files' locks cause no overwrite.
+    os.close(other)
+
     shutil.copy(shutil.which("cat"), a + "/own/cat")
     os.chown(a + "/own/cat", NOBODY, NOBODY)
     with subprocess.Popen([a + "/own/cat"], stdin=subprocess.PIPE):

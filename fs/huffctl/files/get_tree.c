@@ -355,7 +355,7 @@ static int attempt_bulk(struct walk *w, const struct mount_call *call)
 		(void)stpcpy(w->result->path, w->top);
 	}
 	tree_close(tree);
-	return rv;
+	return rv == -ENOTTY ? -EOPNOTSUPP : rv; /* Another file covers it. */
 }
 
 static int attempt_frozen(struct walk *w, const struct mount_call *call)

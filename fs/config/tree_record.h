@@ -13,6 +13,7 @@ struct tree_query {
 	uint64_t revision;   /* 0 selects the node's current tree. */
 	uint64_t value_max;  /* Larger values are left out. */
 	uint64_t top_only;   /* Unless 0, no record follows that of the top. */
+	uint64_t skips_git;  /* Unless 0, each name .git is left out. */
 	char path[PATH_MAX]; /* In the form of an event's path, with a NUL. */
 };
 

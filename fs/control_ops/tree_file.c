@@ -238,6 +238,7 @@ static int begin_request(struct tree_reader *t, const struct tree_query *query)
 	t->used_ms = clock_ms();
 	others_n = atomic_fetch_add(&t->fs->tree_readers->running_n, 1);
 	return subtree_open(&t->tree, t->fs->store, t->view, query->path,
+			    query->skips_git != 0 ? ".git" : "",
 			    others_n < FAST_READERS_MAX ? FAST_BATCH_BYTES
 							: BATCH_BYTES);
 }

@@ -91,7 +91,7 @@ static int note_inodes(struct search *s, const char *path)
 {
 	struct subtree_entry entry;
 	struct subtree *tree = NULL;
-	int rv = subtree_open(&tree, s->store, s->view, path, BATCH_BYTES);
+	int rv = subtree_open(&tree, s->store, s->view, path, "", BATCH_BYTES);
 
 	for (uint64_t n = 0; rv == 0; n++) {
 		rv = subtree_next(tree, &entry);

@@ -30,6 +30,7 @@ struct name {
 struct subtree {
 	struct store *store;
 	struct store_view *view;
+	const char *skipped;
 	struct level *level; /* NULL once all names are listed. */
 	char path[PATH_MAX]; /* Of the last listed name. */
 
@@ -100,6 +101,10 @@ static int list_next(struct subtree *t)
 	}
 	if (t->level->ino == STORE_ROOT_INO &&
 	    reserved_in_root(entry.name, entry.name_len)) {
+		return 0;
+	}
+	if (entry.name_len == strlen(t->skipped) &&
+	    memcmp(entry.name, t->skipped, entry.name_len) == 0) {
 		return 0;
 	}
 	if (len + 1 + entry.name_len > PATH_MAX) {
@@ -202,7 +207,8 @@ static int read_inode(struct subtree *t, uint64_t ino,
 /* ---- The reader ----------------------------------------------------- */
 
 int subtree_open(struct subtree **out, struct store *store,
-		 struct store_view *view, const char *path, size_t batch_bytes)
+		 struct store_view *view, const char *path, const char *skipped,
+		 size_t batch_bytes)
 {
 	struct subtree *t;
 	struct inode top;
@@ -221,6 +227,7 @@ int subtree_open(struct subtree **out, struct store *store,
 	t = check_calloc(1, sizeof(*t));
 	t->store = store;
 	t->view = view;
+	t->skipped = skipped;
 	t->batch_bytes = batch_bytes;
 	t->paths = check_malloc(batch_bytes + PATH_MAX);
 	t->is_sorted = true; /* The top is a batch of its own. */

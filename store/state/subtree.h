@@ -27,12 +27,14 @@ struct subtree_entry {
 
 /*
  * Begins at `path`, which has the form of an event's path. A batch takes about
- * `batch_bytes`, and a larger one is faster. The view must outlast the reader.
+ * `batch_bytes`, and a larger one is faster. Entries with the name `skipped`
+ * are left out, and not entered. That name and the view must outlast `out`.
  * Errors: -ENOENT, -ENOTDIR, -ENAMETOOLONG.
  * Owns: the caller, until subtree_close().
  */
 int subtree_open(struct subtree **out, struct store *store,
-		 struct store_view *view, const char *path, size_t batch_bytes);
+		 struct store_view *view, const char *path, const char *skipped,
+		 size_t batch_bytes);
 void subtree_close(struct subtree *tree); /* Accepts NULL. */
 
 /*

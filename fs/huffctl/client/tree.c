@@ -35,7 +35,8 @@ int tree_request(struct tree_stream *stream, uint64_t revision,
 {
 	struct tree_query query = {.revision = revision,
 				   .value_max = (uint64_t)MAX(value_max, 0),
-				   .top_only = value_max == TREE_TOP_ONLY};
+				   .top_only = value_max == TREE_TOP_ONLY,
+				   .skips_git = stream->skips_git};
 
 	if (strlen(path) >= sizeof(query.path)) {
 		return -ENAMETOOLONG;

@@ -15,6 +15,7 @@
 struct tree_stream {
 	struct tree_record record; /* The current one. */
 	char path[PATH_MAX + 2];   /* Its path: "." or "./NAME...". */
+	bool skips_git; /* The caller may set it; see struct tree_query. */
 
 	/* Private. */
 	int fd;

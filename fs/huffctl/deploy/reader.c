@@ -18,6 +18,7 @@ struct reader reader_open(const struct path *path, uint64_t revision)
 					       time(NULL), &err),
 			  &err);
 	}
+	r.stream->skips_git = true;
 	return r;
 }
 
@@ -79,12 +80,6 @@ static bool is_copied(const struct item *it)
 	return item_can_be_copied(it);
 }
 
-static bool is_in_git(const char *path)
-{
-	return strstr(path, "/.git/") != NULL ||
-	       strcmp(basename(path), ".git") == 0;
-}
-
 struct list reader_list(const struct reader *r)
 {
 	int rv = reader_select(r, 0, r->path->relative);
@@ -104,9 +99,7 @@ struct list reader_list(const struct reader *r)
 	}
 	step_must_errno(rv, "open", label);
 	do {
-		if (!is_in_git(r->stream->path)) {
-			list_append_record(&tree, r->stream, label);
-		}
+		list_append_record(&tree, r->stream, label);
 	} while (step_must_errno(tree_next(r->stream), "list", label) > 0);
 	list_sort(&tree);
 	LIST_EACH (it, &tree) {

@@ -19,7 +19,7 @@ import time
 scenario, HUFFCTL, MOUNT, SLOW, SEED, ROUNDS = sys.argv[1:]
 ROUNDS = int(ROUNDS)
 RANDOM = random.Random(int(SEED))
-QUERY = struct.Struct("=3Q4096s")
+QUERY = struct.Struct("=4Q4096s")
 RECORD = struct.Struct("=4I4Q2q")
 NAMES = [b"a", b"a-b", b"a0", b"b", b" \xff\n\\", b".huffctl-put-0123456789abcdef", b"n" * 255]
 SIZES = [0, 1, 100, 2048, 2049, 16384, 16385, 32768, 32769, 140000]
@@ -103,7 +103,7 @@ def change(top):
 def ask(file, path, tree=0, value_max=1 << 40):
     """Sends TREE_IOCTL."""
     fcntl.ioctl(file, 1 << 30 | QUERY.size << 16 | ord("H") << 8 | 0xf0,
-                bytearray(QUERY.pack(tree, value_max, 0, path)))
+                bytearray(QUERY.pack(tree, value_max, 0, 0, path)))
 
 
 def request(*query):

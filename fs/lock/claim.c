@@ -360,11 +360,7 @@ static bool has_joiner(const struct claims *claims, const struct claim *claim)
 	bool found = false;
 
 	for (size_t i = 0; rv == 0 && i < set.n_waiting; i++) {
-		const struct store_lock *want = &set.waiting[i].lock;
-
-		found |= want->kind == LOCK_KIND_POSIX &&
-			 want->type == LOCK_TYPE_SHARED &&
-			 lockset_awaits_mapping(&set, want);
+		found |= lockset_find_sharer(&set, &set.waiting[i].lock) != 0;
 	}
 	lockset_fini(&set);
 	return found;

@@ -175,25 +175,6 @@ void claimed_take(struct request *r, request_step step)
 	take(r, 0);
 }
 
-uint64_t claimed_find_sharer(struct request *r)
-{
-	const struct command *c = &r->proposal.command;
-	struct store_lock range = c->lock;
-	struct store_lock claim;
-	struct store_lock held;
-
-	if (range.kind != LOCK_KIND_POSIX || range.type != LOCK_TYPE_SHARED) {
-		return 0;
-	}
-	claim = find_obstacle(r, c->ino).claim;
-	range.type = LOCK_TYPE_EXCLUSIVE; /* To find any holder. */
-	if (claim.type != LOCK_TYPE_EXCLUSIVE ||
-	    store_lock_test(fs_of(r)->store, c->ino, &range, &held) != 1) {
-		return 0;
-	}
-	return held.type == LOCK_TYPE_SHARED ? claim.session : 0;
-}
-
 /* ---- Changes -------------------------------------------------------- */
 
 static void propose(struct request *r, int status);

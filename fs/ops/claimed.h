@@ -37,11 +37,5 @@ bool claimed_is_mapper(struct request *r, bool if_unknown);
 /* Like claims_take(), but waits for another node's claim. */
 void claimed_take(struct request *r, request_step step);
 
-/*
- * If r asks to share a POSIX lock that is held, and another node has mapped the
- * file, returns the session of that node. Otherwise returns 0.
- */
-uint64_t claimed_find_sharer(struct request *r);
-
 /* Sets r->reason after -ETXTBSY, if the file still has a claim. */
 void claimed_explain(struct request *r, uint64_t store_ino);

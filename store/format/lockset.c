@@ -257,6 +257,18 @@ bool lockset_awaits_mapping(const struct lockset *set,
 	       lockset_conflict(set, want) == NULL && !adds_nothing(set, want);
 }
 
+uint64_t lockset_find_sharer(const struct lockset *set,
+			     const struct store_lock *want)
+{
+	const struct store_lock *claim = lockset_find_claim(set, want->session);
+
+	return claim != NULL && want->kind == LOCK_KIND_POSIX &&
+			       want->type == LOCK_TYPE_SHARED &&
+			       lockset_awaits_mapping(set, want)
+		       ? claim->session
+		       : 0;
+}
+
 bool lockset_must_wait(const struct lockset *set, const struct store_lock *want,
 		       size_t n)
 {

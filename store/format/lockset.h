@@ -95,6 +95,10 @@ const struct store_lock *lockset_find_claim(const struct lockset *set,
 bool lockset_awaits_mapping(const struct lockset *set,
 			    const struct store_lock *want);
 
+/* If that holds for a shared POSIX lock, returns that session, or else 0. */
+uint64_t lockset_find_sharer(const struct lockset *set,
+			     const struct store_lock *want);
+
 /* Returns whether a request queued behind the first `n` waiters must wait. */
 bool lockset_must_wait(const struct lockset *set, const struct store_lock *want,
 		       size_t n);

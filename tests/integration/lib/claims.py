@@ -571,8 +571,12 @@ def joiners(a, b, ending=signal.SIGKILL):
         call.result()
         equal(get(b + "/closed"), b"new")
         joiner, standby = wait_behind("/joined", "shared"), wait_behind("/standby", "exclusive")
+        early = wait_behind("/early", "exclusive")  # Both have started at the same moment.
+        lock(early[0][0], "ofd", "shared")
+        time.sleep(1.5)  # The waiter's node looks at the locks twice a second.
         os.kill(daemon(), ending)
         fails(errno.ETXTBSY, joiner[1].result)
+        fails(errno.ETXTBSY, early[1].result)
         assert b"may have lost stores" in get(b + "/.error")
         lock(opened(b + "/joined"), "ofd", "exclusive", wait=False)
         standby[1].result()

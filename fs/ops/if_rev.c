@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "fs/file/deferred.h"
+#include "fs/file/stat_size.h"
 #include "fs/file/swap.h"
 #include "fs/ops/claimed.h"
 #include "store/format/transaction.h"
@@ -238,6 +239,7 @@ void if_rev_set(fuse_req_t req, uint64_t ino, const char *name,
 	r->ino = ino;
 	swap->value = request_copy(r, value, size);
 	swap->len = size;
+	stat_size_note_write(&fs_of(r)->files, ino, r->tid);
 	rv = check_call(r, name + strlen(TRANSACTION_IF_REV_XATTR));
 	start(r, rv != 0 ? rv : fs_admit_data(r));
 }

@@ -73,6 +73,18 @@ def a_read_sees_an_overwrite_by_its_own_process():
     read_by_size((b"90", b"90"), overwrite)
 
 
+def a_read_sees_what_followed_a_truncation_by_its_own_process():
+    read_by_size((b"90", b"90"), lambda: (os.truncate(KEY, 1), echo("9090")))
+
+
+def a_read_sees_a_swap_by_its_own_process():
+    def swap():
+        revision = int(os.getxattr(KEY, "user.huffleraft.rev"))
+        os.setxattr(KEY, f"user.huffleraft.if_rev.{revision}", b"9090")
+
+    read_by_size((b"90", b"90"), swap)
+
+
 def a_read_sees_what_preceded_its_lock_on_another_file():
     with open(KEY + ".lock", "w") as lock:
         read_by_size((b"90", b"90"), lambda: (echo("9090"), fcntl.flock(lock, fcntl.LOCK_EX)))

@@ -11,7 +11,8 @@
 . "$(dirname "$0")/../lib/cache_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "mounting a tmpfs needs root"
-must "two nodes start with -o cache" start_cluster 2 -o "cache=$CACHE_SECONDS"
+# inotify's helper would invalidate many of these names too, and hide a fault.
+must "two nodes start with -o cache" start_cluster 2 -o "cache=$CACHE_SECONDS,inotify=false"
 
 # cache_new_file NAME: creates the file on node 1, and has node 2 cache it.
 cache_new_file() {

@@ -30,9 +30,11 @@ fi
 sends() {
 	allowed=$(($1 * 1048576 * 12 / 10))
 	shift
-	measure "$@" || return 1
-	echo "sent $SENT_BYTES bytes, allowed $allowed"
-	[ "$SENT_BYTES" -le "$allowed" ]
+	sent=$(link_bytes)
+	"$@" || return 1
+	sent=$(($(link_bytes) - sent))
+	echo "sent $sent bytes, allowed $allowed"
+	[ "$sent" -le "$allowed" ]
 }
 
 must "a cluster with a far member starts" start_far_cluster

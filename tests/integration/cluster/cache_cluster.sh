@@ -26,6 +26,8 @@ follows() {
 
 # ---- Remote changes ---------------------------------------------------
 
+# inotify's helper would invalidate names too, and its reply could be the one that is held.
+NODE_OPTIONS="$NODE_OPTIONS --inotify=false"
 start_caching_cluster
 must "directories are created" limit mkdir -p "$M1/d/e"
 check "a key is written" in_shell sh 'echo value >"$1/d/key"' "$M1"

@@ -206,8 +206,11 @@ class Run:
         self.serial += 1
         if actor.call("open", self.serial, name, flags) is not None:
             return None
-        self.handles.append(Handle(actor, self.serial, self.file(name), flags))
-        return self.handles[-1]
+        h = Handle(actor, self.serial, self.file(name), flags)
+        # An fcntl lock belongs to the process, and so covers its later descriptors.
+        h.may_be_locked = any(o.may_be_locked for o in self.handles if o.actor is actor and o.file is h.file)
+        self.handles.append(h)
+        return h
 
     def forget(self, h):
         self.handles.remove(h)

@@ -245,6 +245,8 @@ def needless(one, two):
     os.mkdir("d", dir_fd=scene.dir)
     os.rmdir("d", dir_fd=scene.dir)
     os.rename("x/d", "d", src_dir_fd=scene.dir, dst_dir_fd=scene.dir)
+    # inotify may have shown `d` in `x` to that kernel. See "Moved and removed files" in kernel.md.
+    os.stat(two + "/d")
     for _ in range(10):
         scene.replace()
         os.stat(one + "/d")

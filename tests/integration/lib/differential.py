@@ -16,6 +16,7 @@ import os
 import random
 import subprocess
 import sys
+import time
 
 NAMES = ("a", "b", "c")
 ACTORS = 4
@@ -217,6 +218,11 @@ class Run:
         if not any(o.file is h.file and o.writes and o.actor.node == h.file.mapped_on for o in self.handles):
             h.file.mapped_on = None
 
+    def await_contents(self, name, file):
+        deadline = time.monotonic() + 10
+        while time.monotonic() < deadline and Process().get(f"{self.roots[0]}/{name}") != file.contents():
+            time.sleep(0.01)
+
     def note_own_change(self, h, any_file=False):
         """Guarantee 2: what the process has written or locked since an fstat is no longer hidden."""
         for other in self.handles:
@@ -267,6 +273,8 @@ class Run:
         else:
             h.call("drop")
             self.forget(h)
+            if any(o.writes for o in self.handles if o.actor is actor and o.file is h.file):
+                self.await_contents(name, h.file)  # It is emptied just after the close.
         found = self.pick(*self.visitors).call("get", name, promised=[h.file.contents(), *promised])
         if found != h.file.contents():
             os.ftruncate(h.file.fd, 0)

@@ -270,6 +270,8 @@ class Run:
                 promised = [tail + data if appends else data + tail]
         elif any(o.may_be_locked for o in self.handles if o.actor is actor and o.file is h.file):
             h.call("on", "fsync")
+            if is_replaced:  # A later first write would still replace that value.
+                self.step_close(h)
         else:
             h.call("drop")
             self.forget(h)

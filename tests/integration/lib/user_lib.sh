@@ -4,7 +4,7 @@
 # rerun_as_user [ARGUMENT...]: if this is root, runs the test again as the user
 # nobody, with a world-writable /dev/fuse, and exits. Returns if it cannot.
 rerun_as_user() {
-	[ "$(id -u)" = 0 ] || return 0
+	[ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null || return 0
 	home=$(mktemp -d "${TMPDIR:-/tmp}/huffleraft-user-XXXXXX")
 	trap 'rm -rf "$home"' EXIT
 	trap 'exit 1' INT TERM HUP

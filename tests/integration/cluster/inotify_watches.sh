@@ -183,10 +183,15 @@ else
 	skip "a watch by int 0x80 sees a write" "this needs amd64"
 fi
 
-NODE_OPTIONS=$DEFAULT_OPTIONS
-check "without --inotify, fanotify on the mount survives a reload" \
-	alone survives "$RELOAD" fanotify "$M2" mount
-NODE_OPTIONS="$DEFAULT_OPTIONS --inotify"
+case $(uname -r) in
+5.10.*) ;; # The daemon cannot identify fanotify_mark, so it needs the option.
+*)
+	NODE_OPTIONS=$DEFAULT_OPTIONS
+	check "without --inotify, fanotify on the mount survives a reload" \
+		alone survives "$RELOAD" fanotify "$M2" mount
+	NODE_OPTIONS="$DEFAULT_OPTIONS --inotify"
+	;;
+esac
 
 # The daemon may inspect only the programs that have no more capabilities.
 prefix_of() {

@@ -20,6 +20,7 @@
 enum {
 	SMALL_BUFFERS = 128 * 1024,
 	LARGE_WRITES = 90000,
+	FLUSH_WAIT_MS = 30000,
 };
 
 static uint64_t free_bytes = UINT64_MAX; /* UINT64_MAX means unknown. */
@@ -115,6 +116,15 @@ static void feed(struct store_fixture *f, struct store_random *r,
 	}
 }
 
+/* An automatic flush runs in the background, at the pace of the disk. */
+static void await_first_flush(struct store *store)
+{
+	for (unsigned ms = 0; store_disk_bytes(store) == 0; ms++) {
+		CHECK(ms < FLUSH_WAIT_MS);
+		(void)usleep(1000);
+	}
+}
+
 /* Applies entries and kills itself. run_and_crash() passes the arguments. */
 static void crash_main(char **argv)
 {
@@ -137,6 +147,9 @@ static void crash_main(char **argv)
 		CHECK(index == flush_at);
 	}
 	feed(f, r, entries);
+	if (f->config.write_buffer_bytes == SMALL_BUFFERS) {
+		await_first_flush(f->store);
+	}
 	(void)raise(SIGKILL);
 }
 
@@ -244,7 +257,6 @@ TEST(without_a_flush_a_crash_leaves_an_empty_store, FIXTURE)
 /* RocksDB flushes by itself when its buffers are full. */
 TEST(an_automatic_flush_ends_at_an_entry_boundary)
 {
-	uint64_t flushed = 0;
 	uint64_t seed;
 
 	for (seed = 1; seed <= 6; seed++) {
@@ -256,10 +268,9 @@ TEST(an_automatic_flush_ends_at_an_entry_boundary)
 		};
 
 		run_and_crash(f, &crash);
-		flushed += assert_state_of_an_entry(f, &crash) > 0 ? 1 : 0;
+		assert_true(assert_state_of_an_entry(f, &crash) > 0);
 		fixture_free(f);
 	}
-	assert_true(flushed >= 4); /* Otherwise the test proves nothing. */
 }
 
 TEST(a_flush_returns_the_durable_index, FIXTURE)

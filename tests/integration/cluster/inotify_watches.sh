@@ -148,8 +148,8 @@ is_not_repeated() {
 		[ $(($(helper_switches) - before)) -lt 200 ]
 }
 
-case "$(uname -r) $*" in
-5.10.* | *cache=*) ;; # All inodes count as watched.
+case $* in
+*cache=*) ;; # All inodes count as watched.
 *)
 	check "every caller so far was identified" logged 0 inotify-everywhere
 	check "creations in a listed directory are not repeated" is_not_repeated b
@@ -183,15 +183,15 @@ else
 	skip "a watch by int 0x80 sees a write" "this needs amd64"
 fi
 
-case $(uname -r) in
-5.10.*) ;; # The daemon cannot identify fanotify_mark, so it needs the option.
-*)
-	NODE_OPTIONS=$DEFAULT_OPTIONS
-	check "without --inotify, fanotify on the mount survives a reload" \
-		alone survives "$RELOAD" fanotify "$M2" mount
-	NODE_OPTIONS="$DEFAULT_OPTIONS --inotify"
-	;;
-esac
+NODE_OPTIONS=$DEFAULT_OPTIONS
+check "without --inotify, fanotify on the mount survives a reload" \
+	alone survives "$RELOAD" fanotify "$M2" mount
+if [ "$(uname -m)" = x86_64 ]; then
+	must "a call is not identified" alone sees "$WRITE" i386 "$M2/d" 32
+	check "without --inotify, fanotify on the mount sees a write after such a call" \
+		sees "$WRITE" fanotify "$M2" mount
+fi
+NODE_OPTIONS="$DEFAULT_OPTIONS --inotify"
 
 # The daemon may inspect only the programs that have no more capabilities.
 prefix_of() {

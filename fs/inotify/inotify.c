@@ -506,46 +506,36 @@ int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 	return known_add(&inotify->replay.known, inode, use) ? 0 : -ESTALE;
 }
 
-bool inotify_tracks_watches(const struct inotify *inotify)
+bool inotify_detects_watches(const struct inotify *inotify)
 {
-	return inotify != NULL &&
-	       atomic_load(&inotify->replay.known.tracks_watches);
-}
-
-static void watch_everything(struct inotify *inotify, pid_t tid,
-			     bool is_fanotify)
-{
-	mutex_lock(&inotify->lock);
-	inotify->record.inotify.tracks_watches = false;
-	inotify->record.inotify.has_fanotify |= is_fanotify;
-	save_record(inotify);
-	mutex_unlock(&inotify->lock);
-	logger_event(inotify->replay.logger, LOGGER_INFO, "inotify-everywhere",
-		     "pid=%d", (int)tid);
+	return inotify != NULL && !atomic_load(&inotify->replay.needs_mount);
 }
 
 void inotify_detect_watch(struct inotify *inotify, const struct request *r)
 {
+	enum caller_watch watch;
+
 	/*
 	 * A GETATTR that reused a barrier is from stat, access or open, none of
 	 * which adds a watch.
 	 */
-	if (inotify == NULL || r->reuses_barrier) {
+	if (!inotify_detects_watches(inotify) || r->reuses_barrier) {
 		return;
 	}
-	if (inotify_tracks_watches(inotify)) {
-		const enum caller_watch watch = caller_watch(r->tid);
-
-		if (watch == CALLER_WATCHES_INODE) {
-			known_note_watch(&inotify->replay.known, r->ino);
-		} else if (watch != CALLER_WATCHES_NOTHING) {
-			watch_everything(inotify, r->tid,
-					 watch == CALLER_USES_FANOTIFY);
-		}
-	} else if (!atomic_load(&inotify->replay.needs_mount) && r->uid == 0 &&
-		   r->tid > 0 && caller_watch(r->tid) == CALLER_USES_FANOTIFY) {
-		/* Root's mark on the mount needs more than other watches. */
-		watch_everything(inotify, r->tid, true);
+	watch = caller_watch(r->tid);
+	if (watch == CALLER_WATCHES_INODE) {
+		known_note_watch(&inotify->replay.known, r->ino);
+	} else if (watch == CALLER_USES_FANOTIFY ||
+		   (watch == CALLER_MAY_WATCH_ALL &&
+		    atomic_load(&inotify->replay.known.tracks_watches))) {
+		mutex_lock(&inotify->lock);
+		inotify->record.inotify.tracks_watches = false;
+		inotify->record.inotify.has_fanotify |=
+			watch == CALLER_USES_FANOTIFY;
+		save_record(inotify);
+		mutex_unlock(&inotify->lock);
+		logger_event(inotify->replay.logger, LOGGER_INFO,
+			     "inotify-everywhere", "pid=%d", (int)r->tid);
 	}
 }
 

@@ -37,7 +37,8 @@
  *
  * fanotify needs the helper's calls on the mount itself, which they keep busy
  * (mount_copy.h). An unidentified call is rarely fanotify_mark(2), so it counts
- * as one only if the option is explicit, or with -o cache.
+ * as one only if the option is explicit, or with -o cache. Otherwise the daemon
+ * goes on looking for that call.
  *
  * `inotify` is NULL if the option is off, and every function accepts that.
  *
@@ -97,7 +98,7 @@ int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 			const struct inode *inode, double *cache_s);
 
 /* While this returns true, no reply may let the kernel cache attributes. */
-bool inotify_tracks_watches(const struct inotify *inotify);
+bool inotify_detects_watches(const struct inotify *inotify);
 
 /*
  * Before the reply to a GETATTR, checks in /proc whether its caller is adding a

@@ -65,6 +65,7 @@ bool caller_run_query(inspect_job job, struct caller_query query);
 struct syscall_query {
 	pid_t tid;
 	bool retry; /* Retry while the thread is still running. */
+	bool is_running;
 	bool found;
 	struct caller_syscall call;
 };

@@ -186,11 +186,18 @@ fi
 NODE_OPTIONS=$DEFAULT_OPTIONS
 check "without --inotify, fanotify on the mount survives a reload" \
 	alone survives "$RELOAD" fanotify "$M2" mount
-if [ "$(uname -m)" = x86_64 ]; then
-	must "a call is not identified" alone sees "$WRITE" i386 "$M2/d" 32
-	check "without --inotify, fanotify on the mount sees a write after such a call" \
-		sees "$WRITE" fanotify "$M2" mount
-fi
+case "$(uname -m) $*" in
+*cache=*) ;; # No call is inspected.
+x86_64*)
+	for path in d ".rev/$(limit cat "$M1/.revision")/a"; do
+		must "a 32-bit program adds a watch" alone sees "$WRITE" i386 "$M2/d" 32
+		must "its call was not identified" logged 1 inotify-everywhere
+		check "without --inotify, fanotify through ${path%%/*} works after an unidentified call" \
+			sees "$WRITE" fanotify "$M2/$path" mount
+	done
+	;;
+*) skip "fanotify works after an unidentified call" "this needs amd64" ;;
+esac
 NODE_OPTIONS="$DEFAULT_OPTIONS --inotify"
 
 # The daemon may inspect only the programs that have no more capabilities.

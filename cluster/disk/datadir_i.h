@@ -13,6 +13,7 @@ enum { NAME_BYTES = 64 }; /* Space kept in a path for a file name. */
 #define SYNCED   "synced"
 /* Every release deletes this name when it starts. */
 #define REMOVED "removed.tmp"
+#define RUNNING "running"
 
 /* ---- datadir.c -------------------------------------------------------- */
 

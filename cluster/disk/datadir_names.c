@@ -138,6 +138,7 @@ static bool is_old_state(const struct datadir *d, const char *name)
 	static const char *const names[] = {
 		ADDRESS,   ORIGIN,    "applied",          "compared",
 		"members", "damaged", DATADIR_QUARANTINE, DATADIR_LOCAL_ADDRESS,
+		RUNNING,
 	};
 
 	return is_listed(name, names, ARRAY_SIZE(names)) ||

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Tests what doctor, .status.json and the metrics say of a crash that the keeper has
-# covered. Node 1 has a mount, and node 2 is a witness.
+# Tests what doctor, .status.json and the metrics say of a crash.
+# Node 1 has a mount, and node 2 is a witness.
 #
 # Usage: crash_report.sh [RELEASE]
 #   RELEASE  the keepers run this release, which is built below $RELEASES
@@ -45,6 +45,10 @@ crash() {
 	select_node "$1"
 	BEFORE=$(date +%s)
 	crash_daemon && is_ready "$1"
+}
+
+start_again() {
+	launch_node 1 && node_serves 1 && is_ready 1
 }
 
 reloads() {
@@ -92,8 +96,20 @@ install_program "$BUILT"
 reports_crashes 2 "a witness"
 reports_crashes 1 "a node"
 check "a crash leaves .health ok" poll holds "$WORK/m1/.health" ok
-must "the node restarts" eval 'stop_node_of 1 && launch_node 1 && node_serves 1 && is_ready 1'
+must "the node restarts" eval 'stop_node_of 1 && start_again'
 check "a restart ends the report of a crash" has_no_crash 1
+
+# These crashes leave no keeper that knows of them.
+must "the keeper is killed" kill_node_of 1
+must "a start fails at the mount" fails_with "cannot mount" limit "$HUFFLERAFT" -f --data-dir "$DATA" \
+	--listen "$(address_of 1)" --name n1 -o context=nonsense "$WORK/m1"
+must "the node starts" start_again
+check "a killed keeper is reported, also after a failed start" has_crash_at 1 "$(metric 1 "$CRASHED")"
+NODE_OPTIONS=${NODE_OPTIONS% --keep-mount}
+must "the node restarts without a keeper" eval 'stop_node_of 1 && start_again'
+check "a restart ends the report of a killed keeper" has_no_crash 1
+must "that daemon is killed, and starts again" eval 'kill_node_of 1 && start_again'
+check "a crash without a keeper is reported" has_crash_at 1 "$(metric 1 "$CRASHED")"
 check "the nodes stop" eval 'stop_node_of 2 && stop_node_of 1'
 
 finish

@@ -6,8 +6,9 @@
  *   start.
  * - Nobody asked the daemon to stop, and its exit status names no permanent
  *   error.
- * - No program held a lock. Such a program cannot be told that its lock is
- *   lost, so its service has to be restarted along with ours.
+ * - No program held a lock, except under fs/config/lock_ioctl.h. Such a program
+ *   cannot be told that its lock is lost, so its service has to be restarted
+ *   along with ours.
  * - The daemon is not in a crash loop.
  *
  * While no daemon runs, calls on the mount wait for the next one, some of them

@@ -129,7 +129,7 @@ struct saved_handle {
 /* A lock owner that has used the handle. It follows the handle's record. */
 struct saved_owner {
 	uint64_t handle, kernel_id, kind, id, session, granted;
-	uint64_t lists_ranges, is_doubted, pid;
+	uint64_t lists_ranges, is_doubted, pid, is_supervised;
 };
 
 /* A lock that a program was told it holds. It follows its owner's record. */

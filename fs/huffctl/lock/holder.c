@@ -18,6 +18,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "fs/config/lock_ioctl.h"
 #include "fs/huffctl/client/below.h"
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/mount.h"
@@ -106,6 +107,19 @@ static void require_local_tree(const struct holder *h)
 	}
 }
 
+static void require_mount(const struct holder *h)
+{
+	char found[PATH_MAX];
+	struct err err;
+	const int rv = mount_find(h->file.mount, found, &err);
+
+	if (rv == -ESHUTDOWN) {
+		h->state->err = err;
+		_exit(0);
+	}
+	require(h, rv);
+}
+
 static void open_file(struct holder *h, bool is_retry)
 {
 	const int flags = O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
@@ -117,7 +131,7 @@ static void open_file(struct holder *h, bool is_retry)
 	struct stat root;
 	int dir;
 
-	require(h, mount_find(f->mount, path, &(struct err){0}));
+	require_mount(h);
 	(void)snprintf(f->local, sizeof(f->local), "%s/.stale", f->mount);
 	(void)snprintf(path, sizeof(path), "%s", f->path);
 	dir = path_open(f->mount, dirname(path), O_PATH | O_DIRECTORY);
@@ -238,6 +252,8 @@ static void take_lock(const struct holder *h, uint64_t until_ms)
 	const uint64_t now_ms = clock_boot_ms();
 	int rv = -EINTR;
 
+	/* If this fails, a crash of the daemon ends the mount. */
+	(void)ioctl(h->file.fd, LOCK_SUPERVISED_IOCTL);
 	if (until_ms == HOLDER_FOREVER) {
 		rv = flock(h->file.fd, LOCK_EX) == 0 ? 0 : -errno;
 	} else if (now_ms < until_ms) {

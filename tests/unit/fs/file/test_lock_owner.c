@@ -54,10 +54,11 @@ static void lock(struct request_fixture *f, struct handle *handle,
 	    LOCK_OUTCOME_HELD, session);
 }
 
-TEST(owners_that_may_hold_a_lock_are_counted, REQUEST_FIXTURE)
+TEST(only_owners_that_could_miss_a_loss_are_counted, REQUEST_FIXTURE)
 {
 	struct files *files = &f->fs->files;
 	struct handle *handle = open_file(f);
+	struct handle *supervised = open_file(f);
 	static _Atomic uint32_t n;
 	struct lock_owner *other;
 
@@ -66,19 +67,20 @@ TEST(owners_that_may_hold_a_lock_are_counted, REQUEST_FIXTURE)
 	assert_int_equal(n, 1);
 
 	other = lock_owner_begin(files, handle, OTHER, POSIX);
-	assert_int_equal(n, 2);
-	end(f, other, LOCK_OUTCOME_UNCHANGED, 0);
 	assert_int_equal(n, 1);
+	end(f, other, LOCK_OUTCOME_UNKNOWN, SESSION);
+	assert_int_equal(n, 1); /* Its program got an error. */
 
-	end(f, lock_owner_begin(files, handle, OTHER, POSIX),
-	    LOCK_OUTCOME_UNKNOWN, SESSION);
+	lock(f, handle, OTHER, POSIX, SESSION);
 	assert_int_equal(n, 2);
 	end(f, lock_owner_begin_unlock(files, handle, OTHER, POSIX),
 	    LOCK_OUTCOME_RELEASED, 0);
-	assert_int_equal(n, 2); /* The failed request may be queued. */
-	mutex_lock(&files->lock);
-	lock_owner_end_doubt(files, other);
-	mutex_unlock(&files->lock);
+	assert_int_equal(n, 1);
+
+	supervised->is_supervised = true;
+	lock(f, supervised, OTHER, FLOCK, SESSION);
+	assert_int_equal(n, 1);
+	release_handle(f->fs, supervised);
 	assert_int_equal(n, 1);
 
 	release_handle(f->fs, handle);

@@ -41,6 +41,7 @@ struct mountinfo mountinfo_at(const char *path)
 {
 	const dev_t device = mountinfo_device(path);
 	const struct mount_row *top = NULL;
+	const struct mount_row *parent;
 	struct mountinfo info = {0};
 	struct mount_table table;
 
@@ -54,15 +55,12 @@ struct mountinfo mountinfo_at(const char *path)
 			info.is_huffleraft = row->is_huffleraft;
 		}
 	}
-	for (size_t i = 0; top != NULL && i < table.n; i++) {
-		const struct mount_row *row = &table.rows[i];
-
-		if (row->id == top->parent_id) {
-			info.parent_is_shared = row->is_shared;
-			info.is_stacked = strcmp(row->point, path) == 0;
-			info.is_on_huffleraft =
-				info.is_stacked && row->is_huffleraft;
-		}
+	parent = top != NULL ? mount_table_find(&table, top->parent_id) : NULL;
+	if (parent != NULL) {
+		info.parent_is_shared = parent->is_shared;
+		info.is_stacked = strcmp(parent->point, path) == 0;
+		info.is_on_huffleraft =
+			info.is_stacked && parent->is_huffleraft;
 	}
 	mount_table_free(&table);
 	return info;

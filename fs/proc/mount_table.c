@@ -57,6 +57,8 @@ static struct mount_row parse_row(char *line)
 		field = next_field(&line);
 		row.is_shared |=
 			strncmp(field, "shared:", strlen("shared:")) == 0;
+		row.is_slave |=
+			strncmp(field, "master:", strlen("master:")) == 0;
 	} while (*field != '\0' && strcmp(field, "-") != 0);
 	row.is_huffleraft = strcmp(next_field(&line), "fuse.huffleraft") == 0;
 	(void)next_field(&line); /* The source, which any user can choose. */
@@ -70,7 +72,12 @@ static struct mount_row parse_row(char *line)
 
 int mount_table_read(struct mount_table *out)
 {
-	FILE *file = fopen(MOUNT_TABLE_PATH, "re");
+	return mount_table_read_file(MOUNT_TABLE_PATH, out);
+}
+
+int mount_table_read_file(const char *path, struct mount_table *out)
+{
+	FILE *file = fopen(path, "re");
 	size_t text_size = 0;
 	size_t rows_size = 0;
 	char *rest = NULL;
@@ -92,6 +99,27 @@ int mount_table_read(struct mount_table *out)
 		out->rows[out->n++] = parse_row(strsep(&rest, "\n"));
 	}
 	return rv;
+}
+
+const struct mount_row *mount_table_find(const struct mount_table *table,
+					 uint64_t id)
+{
+	for (size_t i = 0; i < table->n; i++) {
+		if (table->rows[i].id == id) {
+			return &table->rows[i];
+		}
+	}
+	return NULL;
+}
+
+bool mount_table_has_child(const struct mount_table *table, uint64_t id)
+{
+	for (size_t i = 0; i < table->n; i++) {
+		if (table->rows[i].parent_id == id) {
+			return true;
+		}
+	}
+	return false;
 }
 
 void mount_table_free(struct mount_table *table)

@@ -10,16 +10,6 @@
 
 #include "fs/proc/mount_table.h"
 
-static bool has_child(const struct mount_table *table, unsigned long id)
-{
-	for (size_t i = 0; i < table->n; i++) {
-		if (table->rows[i].parent_id == id) {
-			return true;
-		}
-	}
-	return false;
-}
-
 /* Counts the mounts of `device`. Returns 0 if one of them has a submount. */
 static unsigned count_childless(dev_t device)
 {
@@ -31,7 +21,8 @@ static unsigned count_childless(dev_t device)
 	for (size_t i = 0; !is_parent && i < table.n; i++) {
 		if (table.rows[i].device == device) {
 			n++;
-			is_parent = has_child(&table, table.rows[i].id);
+			is_parent =
+				mount_table_has_child(&table, table.rows[i].id);
 		}
 	}
 	mount_table_free(&table);

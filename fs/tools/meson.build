@@ -37,6 +37,7 @@ report_dep = declare_dependency(link_with: report_lib, dependencies: [store_dep,
 # These paths start at fs/.
 huffctl_sources = [
   'huffctl/admin/config.c',
+  'huffctl/admin/dead_mounts.c',
   'huffctl/admin/member.c',
   'huffctl/admin/reload.c',
   'huffctl/admin/status.c',
@@ -53,6 +54,7 @@ huffctl_sources = [
   'huffctl/client/path.c',
   'huffctl/client/relay.c',
   'huffctl/client/spool.c',
+  'huffctl/client/stranded.c',
   'huffctl/client/stream.c',
   'huffctl/client/tree.c',
   'huffctl/command_table.c',

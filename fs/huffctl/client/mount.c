@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/deadline.h"
+#include "fs/huffctl/client/stranded.h"
 #include "fs/huffctl/progress.h"
 #include "fs/proc/mount_table.h"
 #include "store/base/check.h"
@@ -252,10 +253,42 @@ static int check_given(const struct mount_table *table, const char *path,
 		path);
 }
 
+/* What mount_find() passes to search() and gets back. */
+struct found {
+	char path[PATH_MAX];
+	bool was_slave; /* See stranded.h. */
+};
+
+/* Like check_alive(), but also tells a mount that cannot return. */
+static int check_found(struct mount_call *call, const struct mount_table *table)
+{
+	struct found *found = call->out;
+	const struct mount_row *row = NULL;
+	struct statx st;
+	const int rv = (int)check_alive(call);
+
+	if (statx(AT_FDCWD, found->path, AT_STATX_DONT_SYNC, STATX_MNT_ID,
+		  &st) == 0) {
+		row = mount_table_find(table, st.stx_mnt_id);
+	}
+	if (row == NULL || !row->is_huffleraft) {
+		return rv;
+	}
+	if (rv == -ENOTCONN &&
+	    mount_is_stranded(table, row, found->was_slave)) {
+		return FAIL_WITH(
+			-ESHUTDOWN, &call->err, ERR_EXIT_FAILURE,
+			"%s is a dead mount that cannot return in this sandbox or container; restart the service or container",
+			found->path);
+	}
+	found->was_slave |= row->is_slave;
+	return rv;
+}
+
 /* Checks the mount in call->out, or if that is empty finds one to put there. */
 static int64_t search(struct mount_call *call)
 {
-	char *path = call->out;
+	char *path = ((struct found *)call->out)->path;
 	struct mount_table table; /* Exit frees it. */
 	int rv = mount_table_read(&table);
 
@@ -266,17 +299,18 @@ static int64_t search(struct mount_call *call)
 	rv = path[0] == '\0' ? discover(&table, path, &call->err)
 			     : check_given(&table, path, &call->err);
 	call->mount = path;
-	return rv != 0 ? rv : check_alive(call);
+	return rv != 0 ? rv : check_found(call, &table);
 }
 
 int mount_find(const char *given, char out[PATH_MAX], struct err *err)
 {
+	static struct found found; /* It remembers the last search. */
 	struct mount_call call = {
 		.mount = given != NULL ? given : "the mount",
 		.file = ".status",
 		.run = search,
-		.out = out,
-		.out_size = PATH_MAX,
+		.out = &found,
+		.out_size = sizeof(found),
 	};
 	int rv;
 
@@ -284,8 +318,13 @@ int mount_find(const char *given, char out[PATH_MAX], struct err *err)
 		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE,
 				 "--mount needs a value");
 	}
-	(void)snprintf(out, PATH_MAX, "%s", given != NULL ? given : "");
+	if (given == NULL || strcmp(given, found.path) != 0) {
+		found.was_slave = false;
+		(void)snprintf(found.path, PATH_MAX, "%s",
+			       given != NULL ? given : "");
+	}
 	rv = mount_call(&call, err);
+	memcpy(out, found.path, PATH_MAX);
 	if (call.result != 0) {
 		*err = call.err;
 	}

@@ -39,7 +39,8 @@ int mount_call(struct mount_call *call, struct err *err);
  * and copies it to `out`. If `given` is NULL, takes the only huffleraft file
  * system that root or the calling user has mounted.
  * Errors: -ENODEV there is no such mount; -EXDEV only a part of the file system
- * is mounted or given; and others.
+ * is mounted or given; -ENOTCONN it is dead; -ESHUTDOWN it is dead, and cannot
+ * return (stranded.h); and others.
  */
 int mount_find(const char *given, char out[PATH_MAX], struct err *err);
 

@@ -1,4 +1,5 @@
 /* Decides when a deployment makes an attempt, and when it reports. */
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -220,7 +221,9 @@ static void watch(struct following *f)
 	int rv;
 
 	if (!f->is_watching) {
-		f->is_watching = attempt_resolve(f->d, &err) == 0 &&
+		rv = attempt_resolve(f->d, &err);
+		output_check(rv == -ESHUTDOWN ? rv : 0, &err);
+		f->is_watching = rv == 0 &&
 				 stream_open(&f->stream, scope, -1, &err) == 0;
 		if (f->is_watching) {
 			note_change(f);

@@ -33,7 +33,7 @@ static_library(
   'compat',
   files('../tests/compat/finish_upgrade.c', '../tests/compat/old_program.c'),
   files('../tests/tools/library_follow.c', '../tests/tools/library_unload.c'),
-  c_args: '-DRELEASE_HEADER="huffleraft_0.17.0.h"',
+  c_args: '-DRELEASE_HEADER="huffleraft_0.18.0.h"',
   include_directories: root,
 )
 

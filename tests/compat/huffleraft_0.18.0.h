@@ -375,7 +375,7 @@ HUFFLE_EXPORT int huffle_wait(struct huffle_node *node, unsigned timeout_ms);
  *
  * Call it after -ETIMEDOUT, or a read's or write's -EROFS, which do not tell a
  * missing quorum from a wrong token or address. The wording may change between
- * versions. A problem begins with its keyword from ".health" in huffleraft(8).
+ * versions. A problem begins with its keyword from huffleraft-status(7).
  *
  * @reason  a buffer of HUFFLE_ERROR_MAX bytes; receives one line, which is
  *          empty if the node is ready.
@@ -450,6 +450,8 @@ typedef void (*huffle_get_cb)(void *ctx, int status, const void *value,
  *                  are never followed.
  *   -ENOTDIR       A parent of the key is not a directory.
  *   -ENOENT        Others kept removing a parent while the call created it.
+ *   -ETXTBSY       A program on a mount runs the file, or has mapped it for
+ *                  writing. This lasts a moment beyond its end, so try again.
  *
  * Owns: the key and the value are copied before the call returns.
  * Thread: any; only the _async form from a callback.

@@ -53,7 +53,7 @@ int reload_check(const struct keeper_link *link, char **argv,
 
 /*
  * Leaves `inotify` off if the mount runs without it, and only its default would
- * turn it on. Release 0.17.0 has the other default, and must be able to reload.
+ * turn it on. Release 0.17.0 had the other default, and its mounts can reload.
  */
 void reload_keep_defaults(const struct keeper_link *link, struct options *o);
 

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "store/base/check.h"
-#include "store/format/version.h"
 #include "tests/sim/invariants.h"
 #include "tests/sim/machine.h"
 
@@ -99,8 +98,7 @@ static struct command choose(struct mapper *m)
 		}
 		ino = inode.ino;
 		m->mark = (struct mark){.host = m->machine->host->number};
-		if (store_cluster_version(store) >= CLUSTER_VERSION_CLAIMS &&
-		    owners + 1 < OWNERS_MAX && sim_chance(CLAIM_IN_1000)) {
+		if (owners + 1 < OWNERS_MAX && sim_chance(CLAIM_IN_1000)) {
 			m->mark.owner = ++owners;
 			return lock(m, LOCK_TYPE_EXCLUSIVE);
 		}

@@ -1,7 +1,7 @@
 /*
- * Simulated clients that append marks to one file. From CLUSTER_VERSION_CLAIMS
- * on, most of them take the file's claim first, and write several marks in its
- * session. A client dies with its node.
+ * Simulated clients that append marks to one file. Most of them take the file's
+ * claim first, and write several marks in its session. A client dies with its
+ * node.
  *
  * Between two marks of one claim, the file has no mark of another node.
  *

@@ -26,7 +26,7 @@ struct tree_stream {
 };
 
 /*
- * Errors: -ENOENT the daemon is of an older release; those of open(2).
+ * Errors: those of open(2).
  * Owns: the caller, until tree_close().
  */
 int tree_open(struct tree_stream **out, const char *mount);

@@ -41,7 +41,7 @@ hold_lock() {
 	poll test -e "$WORK/locked" && not limit flock -n "$WORK/m1/lock" true
 }
 
-kill_all() {
+kill_nodes() {
 	kill -STOP "$(pid_of 1)" "$(pid_of 2)" &&
 		kill_node_of 1 && kill_node_of 2 && kill_node_of 3 || return 1
 	for writer in $WRITERS; do
@@ -70,7 +70,7 @@ start_writer 2
 must "both writers have begun" eval 'poll has_written 1 20 && poll has_written 2 20'
 must "n3 is frozen" freeze "$(pid_of 3)"
 must "n3 falls behind" poll has_written 2 $(($(wc -l <"$WORK/acknowledged") + 100))
-must "all nodes are killed" kill_all
+must "all nodes are killed" kill_nodes
 
 HUFFLERAFT=$NEW
 launch_node 3 --request-timeout 1s --election-timeout 500ms --heartbeat-interval 50ms

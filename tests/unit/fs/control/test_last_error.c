@@ -143,7 +143,7 @@ TEST(a_low_version_is_blamed_only_if_the_node_is_current)
 	assert_matches(
 		last_error_format("/k", &call, &status, members, 3),
 		"not applied: this release does not serve cluster "
-		"version 7; run huffctl upgrade finish on the leader\n$");
+		"version 8; run huffctl upgrade finish on the leader\n$");
 	status.delays.lag_ms = 1;
 	assert_matches(last_error_format("/k", &call, &status, members, 3),
 		       "not applied: no quorum responded");

@@ -486,7 +486,6 @@ static int open_page(struct keeper *k)
 	k->link.page->version = KEEPER_VERSION;
 	k->link.page->keeper_pid = getpid();
 	k->link.page->ledger_fd = ledger_fd;
-	k->link.page->knows_resumed = true;
 	(void)pthread_mutexattr_init(&robust);
 	(void)pthread_mutexattr_setpshared(&robust, PTHREAD_PROCESS_SHARED);
 	(void)pthread_mutexattr_setrobust(&robust, PTHREAD_MUTEX_ROBUST);

@@ -111,6 +111,8 @@ for where in $RETURNING; do
 	check "a deployment in $where goes on" poll holds "$WORK/$where-copy/value" new
 	check "a waiter in $where gets the lock" job_ends "$where-lock" 0 leading
 done
+# Otherwise doctor would wait for the reports of the deployments that have exited.
+must "the deployments are unregistered" limit rm -rf "$MNT/.huffctl-deploy"
 EXPECTED=$(for where in $LOST; do cat "$WORK/$where-idle.out"; done | sort -n | paste -sd , | sed 's/,/, /g')
 check "doctor names exactly the processes with a dead mount" poll is_same "$EXPECTED" dead_mounts
 

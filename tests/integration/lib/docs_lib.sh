@@ -14,7 +14,7 @@ documented() (
 	in_section && in_block && n == wanted { print; found = 1 }
 	END { exit !found }' install.md operate/*.md recipes/*.md "${DOCS%/*}/CHANGELOG.md" \
 		use/deploy.md use/import.md use/library.md use/lock.md use/mirror.md use/watching.md \
-		use/history.md use/keys.md
+		use/history.md use/keys.md use/systemd.md
 )
 
 # documented_commands HEADING [N]: like documented, but a transcript with prompts such

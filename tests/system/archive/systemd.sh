@@ -42,7 +42,7 @@ installed_on() {
 # Starts a service on machine 1 that holds a lock, and leaves its process in $JOB.
 start_job() {
 	{
-		documented "Make a service wait for the mount" 2
+		cat "$SOURCE/examples/systemd/locks.conf"
 		printf '%s\n' '[Service]' 'ExecStart=flock /mnt/kv/lock sleep infinity'
 	} | write_file 1 /etc/systemd/system/job.service &&
 		on 1 systemctl enable --now job && poll job_has_lock && JOB=$(pid_on 1 job)

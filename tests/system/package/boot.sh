@@ -14,20 +14,19 @@ run() {
 	on 1 sh -ec "$1"
 }
 
-# add_service NAME COMMAND [N]: enables a service that runs the command when it
-# starts, with the Nth lines of the guide as a drop-in.
+# add_service NAME COMMAND [DROP-IN]: enables a service that runs the command when it
+# starts, with that drop-in of the guide.
 add_service() {
 	printf '%s\n' '[Service]' "ExecStartPre=sh -c '$2'" 'ExecStart=sleep infinity' \
 		'[Install]' WantedBy=multi-user.target | write_file 1 "$UNITS/$1.service" || return
-	[ -z "${3:-}" ] || documented "Make a service wait for the mount" "$3" |
-		write_file 1 "$UNITS/$1.service.d/huffleraft.conf"
+	[ -z "${3:-}" ] || write_file 1 "$UNITS/$1.service.d/huffleraft.conf" <"$SOURCE/examples/systemd/$3.conf"
 	on 1 systemctl enable "$1"
 }
 
 set_up() {
 	create_machine 1 && on 1 huffctl init --listen 10.0.0.1 >"$WORK/line" &&
 		run 'echo value >/mnt/kv/key' &&
-		add_service web "cat /mnt/kv/key" 1 && add_service job "test -e /mnt/kv/.status" 2 || return
+		add_service web "cat /mnt/kv/key" reads && add_service job "test -e /mnt/kv/.status" watches || return
 	for engine in $ENGINES; do
 		add_service "$engine" "ls /mnt/kv >/run/$engine.saw" || return
 	done

@@ -43,6 +43,20 @@ must "the node restarts" on 1 systemctl restart huffleraft
 must "a page is published" publish 2 restarted
 check "a container follows an edit after its node's restart" serves 1 8081 restarted
 
+must "the unit of machine 3 has container.conf instead of its own lines" run 3 "
+	systemctl disable --now www
+	sed -i -E '/^(BindsTo|After|Restart|RestartSec|WantedBy)=/d' /etc/systemd/system/www.service
+	$(documented "Install a drop-in" | sed 's/reads\.conf/container.conf/; s/\<app\>/www/g')"
+must "that container serves" serves 3 8081 restarted
+for event in 'kill -KILL "$(cat /var/lib/huffleraft/default/LOCK)"' 'systemctl restart huffleraft' \
+	'systemctl stop huffleraft; systemctl start huffleraft'; do
+	must "$event" run 3 "$event"
+	must "a page is published" publish 2 "$event"
+	check "a container with container.conf follows an edit after: $event" serves 3 8081 "$event"
+done
+must "the page is restored" publish 2 restarted
+must "machine 1 has it" serves 1 8081 restarted
+
 check "reads without a quorum are allowed" follow_docs 1 "Change a file" 2
 must "all machines lose power" on_all end_machine KILL
 must "one machine boots" boot_machine 1

@@ -88,6 +88,13 @@ void mount_on_unmounted(struct mount *mount, void (*cb)(void *ctx), void *ctx);
 void mount_drain(struct mount *mount, unsigned timeout_ms);
 
 /*
+ * Writes back the stores to mappings, and takes their pages away. A mapping
+ * would otherwise outlive the mount, and lose stores in silence. Must precede
+ * node_leave().
+ */
+void mount_write_back(struct mount *mount);
+
+/*
  * Unmounts, lazily if busy, and joins the workers. Requests in flight get their
  * replies first if the node completes them. Must precede node_close(), because
  * it closes the files that programs still had open.

@@ -1,10 +1,13 @@
 /* Inspects a caller's memory mappings. */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/sysmacros.h>
 
 #include "fs/proc/caller_i.h"
+#include "store/base/check.h"
 
 /* The struct procmap_query of Linux 6.11, which older headers lack. */
 struct vma_query {
@@ -21,14 +24,21 @@ enum { VMA_WRITABLE = 0x02, VMA_SHARED = 0x08 };
 struct maps_query {
 	pid_t tid;
 	dev_t device;
-	uint64_t inos[2];
 	struct caller_maps seen;
 	int answer;
+	size_t n;
+	uint64_t inos[] __attribute__((counted_by(n)));
 };
 
-static bool is_file(const struct maps_query *q, dev_t device, uint64_t ino)
+/* Returns 1 plus the file's index in q->inos, or 0. */
+static int find_file(const struct maps_query *q, dev_t device, uint64_t ino)
 {
-	return device == q->device && (ino == q->inos[0] || ino == q->inos[1]);
+	for (size_t i = 0; device == q->device && i < q->n; i++) {
+		if (q->inos[i] == ino) {
+			return (int)i + 1;
+		}
+	}
+	return 0;
 }
 
 /* Returns true if the mapping that the last scan found still cannot store. */
@@ -39,7 +49,7 @@ static bool is_still_harmless(const struct maps_query *q, FILE *maps)
 				.address = q->seen.address};
 
 	return ioctl(fileno(maps), VMA_QUERY, &vma) == 0 &&
-	       is_file(q, makedev(vma.major, vma.minor), vma.ino) &&
+	       find_file(q, makedev(vma.major, vma.minor), vma.ino) != 0 &&
 	       (vma.vma_flags & stores) != stores;
 }
 
@@ -54,11 +64,12 @@ static void scan(struct maps_query *q, FILE *maps, const atomic_bool *expired)
 	/* The kernel's numbers fit. NOLINTNEXTLINE(*-err34-c,*-unchecked-*) */
 	while (fscanf(maps, "%llx-%*x %4s %*x %x:%x %llu%*[^\n]", &address,
 		      mode, &high, &low, &ino) == 5 &&
-	       q->answer != 1 && !atomic_load(expired)) {
-		q->answer = 0;
-		if (is_file(q, makedev(high, low), ino)) {
+	       q->answer <= 0 && !atomic_load(expired)) {
+		const int found = find_file(q, makedev(high, low), ino);
+
+		q->answer = mode[1] == 'w' && mode[3] == 's' ? found : 0;
+		if (found != 0) {
 			q->seen.address = address;
-			q->answer = mode[1] == 'w' && mode[3] == 's';
 		}
 	}
 }
@@ -86,14 +97,19 @@ static void maps_job(void *data, const atomic_bool *expired)
 	(void)fclose(maps);
 }
 
-int caller_maps_for_writing(pid_t tid, dev_t device, const uint64_t inos[2],
-			    struct caller_maps *seen)
+int caller_maps_for_writing(pid_t tid, dev_t device, const uint64_t *inos,
+			    size_t n, struct caller_maps *seen)
 {
-	struct maps_query q = {tid, device, {inos[0], inos[1]}, *seen, -1};
+	const size_t size = sizeof(struct maps_query) + n * sizeof(*inos);
+	struct maps_query *q = check_malloc(size);
+	int rv = -ETIMEDOUT;
 
-	if (!inspect_wait(maps_job, &q, sizeof(q))) {
-		return -1;
+	*q = (struct maps_query){tid, device, *seen, -EACCES, n};
+	memcpy(q->inos, inos, n * sizeof(*inos));
+	if (inspect_wait(maps_job, q, size)) {
+		*seen = q->seen;
+		rv = q->answer;
 	}
-	*seen = q.seen;
-	return q.answer;
+	free(q);
+	return rv;
 }

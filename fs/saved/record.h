@@ -123,7 +123,7 @@ struct saved_handle {
 	uint64_t view_read_start, view_ended, view_released, view_end;
 	uint64_t view_rewritten, last_from, last_to;
 	uint64_t seen_size, old_value_gone, skipped;
-	uint64_t seen_appended, can_cut, overtaken;
+	uint64_t seen_appended, unused, overtaken;
 };
 
 /* A lock owner that has used the handle. It follows the handle's record. */

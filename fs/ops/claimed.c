@@ -10,6 +10,7 @@
 #include "fs/file/park.h"
 #include "fs/file/refs.h"
 #include "store/format/lockset.h"
+#include "store/format/transaction.h"
 
 enum { SHORT_WAIT_MS = 1000 };
 
@@ -380,32 +381,84 @@ static void propose_admitted(struct request *r, int status)
 	request_propose(r, proposed);
 }
 
-/* Looks the name up into r->inode. Returns true if another node maps it. */
-static bool look_up_mapped(struct request *r, uint64_t parent, const char *name,
+/* Returns true, and sets r->inode.ino, if another node maps that file. */
+static bool look_up_mapped(struct request *r, uint64_t dir, const char *path,
 			   size_t len)
 {
-	struct store *store = fs_of(r)->store;
+	const struct transaction_step step = {.path = path, .path_len = len};
+	struct inode inode = {.ino = dir};
+	struct store_lock claim;
 
-	return store_locks_held(store) > 0 &&
-	       store_lookup(store, NULL, parent, name, len, &r->inode) == 0 &&
-	       find_obstacle(r, r->inode.ino).claim.type == LOCK_TYPE_EXCLUSIVE;
+	for (size_t at = 0, n; at < len; at += n + 1) {
+		n = transaction_name_len(&step, at);
+		if (store_lookup(fs_of(r)->store, NULL, inode.ino, path + at, n,
+				 &inode) != 0) {
+			return false;
+		}
+	}
+	claim = find_obstacle(r, inode.ino).claim;
+	if (claim.type != LOCK_TYPE_EXCLUSIVE ||
+	    node_is_own_session(fs_of(r)->node, claim.session)) {
+		return false;
+	}
+	r->inode.ino = inode.ino;
+	return true;
+}
+
+static bool look_up_mapped_step(struct request *r, const struct command *c)
+{
+	struct transaction *t = check_malloc(sizeof(*t));
+	const int rv = transaction_decode(t, c->data, c->data_len);
+	bool found = false;
+
+	for (size_t i = 0; rv == 0 && !found && i < t->n; i++) {
+		const struct transaction_step *s = &t->steps[i];
+		const bool moves = s->op == TRANSACTION_MOVE;
+
+		found = ((moves || s->op == TRANSACTION_DELETE ||
+			  s->op == TRANSACTION_REMOVE) &&
+			 look_up_mapped(r, STORE_ROOT_INO, s->path,
+					s->path_len)) ||
+			(moves &&
+			 look_up_mapped(r, STORE_ROOT_INO,
+					(const char *)s->value, s->value_len));
+	}
+	free(t);
+	return found;
 }
 
 /*
- * A mapped file keeps its names. A database's recovery would otherwise make new
- * files, and run beside the user of the old ones.
+ * Returns true, and sets r->inode.ino, if the command takes a name from a file
+ * that another node maps. A database's recovery would then make new files, and
+ * run beside the user of the old ones.
  */
-static void propose(struct request *r, int status)
+static bool look_up_mapped_name(struct request *r)
 {
 	const struct command *c = &r->proposal.command;
-	const bool renames = c->type == COMMAND_RENAME;
 
+	if (store_locks_held(fs_of(r)->store) == 0) {
+		return false;
+	}
+	switch (c->type) {
+	case COMMAND_UNLINK:
+		return look_up_mapped(r, c->parent, c->name, c->name_len);
+	case COMMAND_RENAME:
+		return look_up_mapped(r, c->parent, c->name, c->name_len) ||
+		       look_up_mapped(r, c->new_parent, c->new_name,
+				      c->new_name_len);
+	case COMMAND_TRANSACTION:
+		return look_up_mapped_step(r, c);
+	default:
+		return false;
+	}
+}
+
+static void propose(struct request *r, int status)
+{
 	if (status != 0) {
 		r->claim.step(r, status);
-	} else if (((renames || c->type == COMMAND_UNLINK) &&
-		    look_up_mapped(r, c->parent, c->name, c->name_len)) ||
-		   (renames && look_up_mapped(r, c->new_parent, c->new_name,
-					      c->new_name_len))) {
+	} else if (look_up_mapped_name(r)) {
+		r->rejected = false;
 		await_claim(r, propose);
 	} else {
 		claimed_admit(r, propose_admitted);

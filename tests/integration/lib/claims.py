@@ -5,6 +5,7 @@ A and B are the mounts of two nodes, and DATA is the data directory of A's node.
 Every function with the parameters (a, b) is a case that needs no more than that.
 """
 
+import contextlib
 import ctypes
 import errno
 import fcntl
@@ -18,6 +19,7 @@ import sqlite3
 import struct
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -305,6 +307,89 @@ def a_store_without_a_claim_follows_local_and_earlier_writes(a, b):
     equal(get(b + "/k"), b"NYX")
 
 
+def a_store_into_an_old_page_erases_no_remote_write_despite_a_claim(a, b):
+    def store():
+        fd = opened(a + "/old")
+        pages = mmap.mmap(fd, 0)
+        reader = mmap.mmap(os.open(a + "/old", os.O_RDONLY), 0, prot=mmap.PROT_READ)
+        for mapping in (pages, reader):
+            mapping.madvise(mmap.MADV_RANDOM)
+        reader[0]
+        os.pwrite(opened(b + "/old"), b"X", 2)
+        pages[-1]  # This takes the claim, usually before the first page is refreshed.
+        pages[:1] = b"N"
+        with contextlib.suppress(OSError):
+            pages.flush()
+        os._exit(0)
+
+    put(a + "/old", b"old" + bytes(64 * PAGE))
+    start(store)()
+    assert get(b + "/old")[:3] in (b"olX", b"NlX")
+
+
+def only_its_own_node_takes_a_name_from_a_mapped_file(a, b):
+    os.mkdir(a + "/dir")
+    for name in ("/dir/k", "/dir/other"):
+        put(a + name, b"old")
+    fd, pages = mapped(a + "/dir/k")
+    for call in ((os.unlink, b + "/dir/k"),
+                 (os.rename, b + "/dir/k", b + "/dir/new"),
+                 (os.rename, b + "/dir/other", b + "/dir/k")):
+        fails(errno.ETXTBSY, *call)
+        assert f"{name_of(a)} has mapped the file".encode() in get(b + "/.error")
+    with tempfile.TemporaryDirectory() as source:
+        put(source + "/k", b"new")
+        advice = huffctl(75, "import", source, b + "/dir")
+        assert "mapped for writing" in advice and "--force" not in advice, advice
+    os.unlink(b + "/dir/other")
+    os.rename(a + "/dir/k", a + "/dir/new")
+    put(a + "/.txn", b'{"delete": ["dir/new"]}')
+    os.rmdir(a + "/dir")
+    close(fd, pages)
+
+
+def run_cat(path):
+    return subprocess.Popen(["cat"], executable=path, stdin=subprocess.PIPE)
+
+
+def a_program_that_starts_amid_a_copy_does_not_stop_it(a, b):
+    def start_between_two_writes():
+        programs.append(run_cat(a + "/copied"))
+        try:
+            return os.write(copy, b"more")
+        except OSError as error:  # A slow machine has let the claim come first.
+            equal(error.errno, errno.ETXTBSY)
+            programs.pop().communicate()
+            return False
+
+    programs = []
+    for name in ("/copied", "/later"):
+        shutil.copy(shutil.which("cat"), b + name)
+    copy = os.open(b + "/copied", os.O_WRONLY | os.O_APPEND)
+    until(start_between_two_writes)
+    programs.append(run_cat(a + "/later"))
+    until(lambda: claims(b + "/later"))  # The first program has had its turn.
+    os.write(copy, b"end")
+    os.close(copy)
+    programs.append(run_cat(a + "/copied"))
+    until(lambda: claims(b + "/copied"))
+    for program in programs:
+        program.communicate()
+
+
+def running_programs_give_way_in_the_list_of_locks(a, b):
+    shutil.copy(shutil.which("cat"), a + "/listed")
+    with run_cat(a + "/listed"):
+        until(lambda: [entry["path"] for entry in json.loads(get(b + "/.locks"))["locks"]] == ["/listed"])
+        fds = [opened(f"{a}/locked{i}") for i in range(20)]
+        for i in range(1000):
+            lock(fds[i % 20], "ofd", "shared", start=2 * i, length=1)
+        listed = json.loads(get(b + "/.locks"))
+        equal(({entry["kind"] for entry in listed["locks"]}, listed["truncated"]), ({"fcntl"}, False))
+        lock(fds[0], "ofd", "shared", start=9999, length=1)
+        equal(json.loads(get(b + "/.locks"))["truncated"], True)
+
+
 def a_running_program_is_replaced_but_not_overwritten(a, b):
     def run():
         program = subprocess.Popen(["cat"], executable=a + "/cat",
@@ -404,6 +489,29 @@ def a_lock_brings_the_new_size(a, b):
     os.pwrite(opened(a + "/k"), b"x", PAGE)
     lock(fd, "flock", "shared")
     equal(pages[PAGE], ord("x"))  # With the old size, this raises SIGBUS.
+
+
+def a_lock_brings_the_new_size_before_any_page_is_cached(a, b):
+    put(a + "/uncached", bytes(2 * PAGE))
+    fd = opened(b + "/uncached")
+    pages = mmap.mmap(fd, 0, prot=mmap.PROT_READ)
+    os.ftruncate(fd, 2)
+    lock(fd, "flock", "shared")
+    os.pwrite(opened(a + "/uncached"), b"xy", PAGE)
+    lock(fd, "flock", "exclusive")
+    equal(pages[PAGE], ord("x"))
+
+
+def a_lock_refreshes_a_file_that_two_nodes_have_created(a, b):
+    fd = os.open(a + "/twice", os.O_RDWR | os.O_CREAT | os.O_APPEND)
+    put(b + "/twice", b"old")  # The first create is deferred, so its inode becomes an alias.
+    os.write(fd, b"er")
+    pages = mmap.mmap(fd, 3, prot=mmap.PROT_READ)
+    for value in (b"one", b"two"):
+        pages[0]
+        os.pwrite(opened(b + "/twice"), value, 0)
+        lock(fd, "flock", "shared")
+        equal(pages[:], value)
 
 
 def programs_that_create_the_file_at_once_see_each_other(a, b):
@@ -613,6 +721,7 @@ def refused(a, b):
         (os.posix_fallocate, early[1], 0, PAGE),
         (os.copy_file_range, os.open(b + "/source", os.O_RDONLY), early[2], 3),
         (os.setxattr, b + "/k", "user.huffleraft.if_rev." + revision, b"new"),
+        (put, b + "/.txn", b'{"delete": ["k"]}'),
         (lock, early[3], "flock", "shared", False),
         (lock, early[4], "flock", "shared"),
         (lock, early[5], "posix", "shared"),
@@ -645,43 +754,44 @@ def pause(a, b, meanwhile):
         os.kill(daemon(), signal.SIGCONT)
 
 
+def spin(pages):
+    while True:
+        pages[0]
+        time.sleep(0.01)
+
+
 def alone(a, b):
-    """The kernel queues a write-back and a write while the session expires."""
+    """The kernel queues a write-back and two writes while the session expires."""
     def meanwhile():
         equal(claims(b + "/alone"), [])
-        os.chmod(b + "/alone", 0o600)
-        calls = [threading.Thread(target=os.fsync, args=(fd,)),
-                 threading.Thread(target=os.pwrite, args=(fd, b"end", 2 * LARGE))]
-        for call in calls:
-            call.start()
-        return calls
+        return [pool.submit(os.fsync, fd), pool.submit(os.pwrite, log, b"new", 0)]
 
-    put(a + "/alone", b"old")
-    put(a + "/idle", b"old")
-    os.truncate(a + "/alone", 2 * LARGE + 3)
+    for name in ("/alone", "/idle", "/log"):
+        put(a + name, b"old")
+    log = opened(a + "/log")
     fd, pages = mapped(a + "/alone")
-    _, idle = mapped(a + "/idle")
-    os.pwrite(fd, b"own", 3)
-    pages[:3] = b"new"
-    for call in pause(a, b, meanwhile):
-        call.join()
-    pages[LARGE] = 1
-    pages.flush()
-    value = get(b + "/alone")
-    equal((value[:6], value[LARGE], value[-3:]), (b"newown", 1, b"end"))
-    until(lambda: claims(b + "/idle"))
-    equal(idle[:], b"old")
+    idle = mapped(a + "/idle")
+    pages[:] = b"new"
+    with ThreadPoolExecutor() as pool:
+        for call in pause(a, b, meanwhile):
+            assert call.exception().errno in (errno.ESTALE, errno.EIO), call.exception()
+    start(spin, idle[1])(signal.SIGBUS)
+    fails(errno.EIO, os.mkdir, a + "/by-mapper")
+    equal(subprocess.run(["mkdir", a + "/by-child"], stderr=subprocess.DEVNULL, check=False).returncode, 1)
+    equal([get(b + name) for name in ("/alone", "/log")], [b"old", b"old"])
+    equal(claims(b + "/idle"), [])
+    reload(a)
+    fails(errno.ESTALE, os.pwrite, log, b"new", 0)
+    close(fd, pages)
+    close(*idle)
+    os.pwrite(log, b"new", 0)
+    equal(mapped(a + "/alone")[1][:], b"old")
 
 
 def overtaken(a, b):
     def meanwhile():
         put(b + "/changed", b"far")
         return mapped(b + "/taken")
-
-    def spin(pages):
-        while True:
-            pages[0]
-            time.sleep(0.01)
 
     put(a + "/changed", b"old")
     put(a + "/taken", b"old")

@@ -40,7 +40,7 @@ must "all are connected" all_connected 1 2 3
 can_map "$WORK/m1" || skip_all "this kernel has no shared mappings with direct I/O"
 if "$FAULTS"; then
 	check "a mapping refuses every other writer, and loses nothing" run_case refused
-	check "a lone mapper keeps its stores when its session expires" run_case alone
+	check "an expired session cuts off even a lone mapper and its children" run_case alone
 	check "a mapper fails if another node has used the file meanwhile" run_case overtaken
 	check "after a snapshot, only another node's change fails a store without a claim" run_case snapshot
 	check "a first page is read, and a program starts, without a quorum" run_case outage

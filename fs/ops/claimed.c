@@ -322,7 +322,8 @@ static void admit_in_doubt(struct request *r, int)
 	free(doubts);
 	r->deadline_ms = 0;
 	begin_wait(r);
-	if (!is_sure && !is_overdue(r, false)) {
+	/* Other users wait only briefly for an inspection that times out. */
+	if (!is_sure && !is_overdue(r, ino == 0)) {
 		sleep_for_a_tick(r, admit_in_doubt);
 	} else if (ino != 0) {
 		claims_resolve(claims, ino, r, doubt_resolved);

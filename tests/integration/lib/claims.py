@@ -9,6 +9,7 @@ import contextlib
 import ctypes
 import errno
 import fcntl
+import itertools
 import json
 import mmap
 import os
@@ -688,6 +689,27 @@ def joiners(a, b, ending=signal.SIGKILL):
         assert b"may have lost stores" in get(b + "/.error")
         lock(opened(b + "/joined"), "ofd", "exclusive", wait=False)
         standby[1].result()
+
+
+def busy(a, b):
+    """A's node stops beside a program that keeps storing, and one without a claim."""
+    def count():
+        stored = memoryview(mapped(a + "/counted")[1]).cast("Q")
+        for n in itertools.count(1):
+            stored[0] = n
+            done[0] = n
+
+    done = memoryview(mmap.mmap(-1, 8)).cast("Q")
+    for name in ("/counted", "/unclaimed"):
+        put(a + name, bytes(8))
+    wait = start(count)
+    until(lambda: done[0])
+    _, pages = stored_unclaimed(a + "/unclaimed")
+    os.kill(daemon(), signal.SIGTERM)
+    wait(signal.SIGBUS)
+    until(lambda: get(b + "/unclaimed")[:1] == b"N")
+    until(lambda: counter(b + "/counted") >= done[0])
+    start(spin, pages)(signal.SIGBUS)
 
 
 def stopped(a, b):

@@ -66,6 +66,8 @@ run_case stopped 2 >"$WORK/stopped.log" 2>&1 &
 job=$!
 restart_node_2 0 "$@"
 check "after a mapper's node stops, a wait to share its lock fails, and a standby's succeeds" wait "$job"
+check "a stop keeps every store of a busy mapper, and of one without a claim" run_case busy 2
+restart_node_2 0 "$@"
 
 check "the nodes stop" stop_cluster
 finish

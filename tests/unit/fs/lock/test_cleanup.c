@@ -119,6 +119,26 @@ TEST(a_cancel_without_an_id_is_not_reported, REQUEST_FIXTURE)
 	assert_int_equal(reported.id, 0);
 }
 
+TEST(an_unlock_is_late_until_the_cluster_has_answered, REQUEST_FIXTURE)
+{
+	struct cleanups *cleanups = &f->fs->cleanups;
+
+	unlock(f, true);
+	request_fixture_apply(f, 0, LOCK_GRANTED);
+	unlock(f, true);
+	assert_false(
+		cleanups_are_late(cleanups)); /* A busy node is not late. */
+	tick_after(f, CLEANUP_RETRY_MS);
+	assert_true(cleanups_are_late(cleanups));
+	request_fixture_end(f, -EROFS);
+	assert_true(cleanups_are_late(cleanups));
+	tick_after(f, CLEANUP_RETRY_MS);
+	assert_true(cleanups_are_late(cleanups));
+	request_fixture_apply(f, 0, LOCK_GRANTED);
+	tick_after(f, CLEANUP_RETRY_MS);
+	assert_false(cleanups_are_late(cleanups));
+}
+
 TEST(transient_errors_are_retried, REQUEST_FIXTURE)
 {
 	static const int failures[] = {-EROFS, -ETIMEDOUT, -ENOSPC};

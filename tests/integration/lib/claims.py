@@ -261,16 +261,26 @@ def stored_unclaimed(path):
     return fd, pages
 
 
+def msync_fails(pages):
+    try:
+        pages.flush()
+    except OSError as error:  # EIO if the inotify helper has caused the write-back.
+        assert error.errno in (errno.ESTALE, errno.EIO), error
+    else:
+        raise AssertionError("the lost store was not reported")
+
+
 def a_store_without_a_claim_erases_no_remote_write(a, b):
-    def store():
-        _, pages = stored_unclaimed(a + "/k")
-        os.pwrite(opened(b + "/k"), b"X", 2)
-        fails(errno.ESTALE, pages.flush)
-        equal(get(b + "/k"), b"olX")
+    def store(name):
+        _, pages = stored_unclaimed(a + name)
+        os.pwrite(opened(b + name), b"X", 2)
+        msync_fails(pages)
+        equal(get(b + name), b"olX")
         os._exit(0)
 
-    put(a + "/k", b"old")
-    start(store)()
+    for i in range(60):  # The write-back races with the arrival of the write.
+        put(f"{a}/raced{i}", b"old")
+        start(store, f"/raced{i}")()
 
 
 def a_store_without_a_claim_is_kept_beside_a_local_writer(a, b):
@@ -820,7 +830,7 @@ def overtaken(a, b):
     changed, taken = mapped(a + "/changed"), mapped(a + "/taken")
     changed[1][:] = b"own"
     other = pause(a, b, meanwhile)
-    fails(errno.ESTALE, changed[1].flush)
+    msync_fails(changed[1])
     for _, pages in (changed, taken):
         start(spin, pages)(signal.SIGBUS)
     assert b"end the programs" in get(a + "/.error")
@@ -848,12 +858,7 @@ def snapshot(a, b):
     until(lambda: b"checkpoint-installed" in get(os.path.dirname(DATA) + "/n3.log"))
     until(lambda: b'"mapping"' in get(b + "/.locks"))
     users[0][1].flush()
-    try:
-        users[1][1].flush()
-    except OSError as error:  # EIO if the inotify helper has caused the write-back.
-        assert error.errno in (errno.ESTALE, errno.EIO), error
-    else:
-        raise AssertionError("the lost store was not reported")
+    msync_fails(users[1][1])
     equal((get(b + "/ours")[:2], get(b + "/theirs")[:2]), (b"N\0", b"\0X"))
 
 

@@ -140,6 +140,7 @@ static void answer(struct game *g, struct world *w)
 		return;
 	}
 	w->holder = THIS_NODE;
+	w->is_cut_off |= w->state == CLAIM_LATE && w->has_old_pages;
 	(void)raise_event(g, w, w->has_old_pages ? ON_CHANGED : ON_GRANT);
 }
 

@@ -41,7 +41,7 @@
  *                        a descriptor of .snapshot or .rev gets ESTALE
  *   hints and shortcuts  barrier_reuse.h, retries.h, surplus.h, fs/proc, the
  *                        last LOOKUPs of generation.h, root_local_until_ms,
- *                        open_order.h, the calls of failed_walks.h,
+ *                        open_order.h, refusals.h, the calls of failed_walks.h,
  *                        the paths to which .ctl/watch was narrowed
  *   waits for a change   wait.h; they end early, and their callers repeat them
  *   reports              .error, the metrics, the warnings that are given once

@@ -118,9 +118,11 @@ static void poll_claim(struct request *r, int status)
 {
 	const struct store_lock claim = find_obstacle(r, r->inode.ino).claim;
 	const bool opens_lost = r->verb == VERB_OPEN && is_lost(r);
-	const bool is_short = opens_lost || claim.type == LOCK_TYPE_SHARED ||
-			      r->verb == VERB_LOCK || r->verb == VERB_UNLINK ||
-			      r->verb == VERB_RENAME;
+	const bool takes_name =
+		r->verb == VERB_UNLINK || r->verb == VERB_RENAME;
+	const bool is_short = opens_lost || takes_name ||
+			      r->verb == VERB_LOCK ||
+			      claim.type == LOCK_TYPE_SHARED;
 
 	r->deadline_ms = 0;
 	if (claim.type == LOCK_TYPE_EXCLUSIVE) {
@@ -129,6 +131,9 @@ static void poll_claim(struct request *r, int status)
 	if (claim.session == 0 && !opens_lost && status != 0) {
 		r->resume(r, check_awaited(r));
 	} else if (is_overdue(r, is_short)) {
+		if (takes_name) {
+			refusals_add(&fs_of(r)->refusals, r, r->inode.ino);
+		}
 		r->reason = opens_lost ? lost_reason : NULL;
 		claimed_explain(r, r->inode.ino);
 		r->resume(r, -ETXTBSY);
@@ -162,6 +167,13 @@ bool claimed_delay_open(struct request *r, bool truncates, request_step step)
 			     found.is_locked && !truncates) ||
 			    refs_is_wal_index(files, r->ino);
 
+	if (refusals_take(&fs_of(r)->refusals, r, ino)) {
+		r->reason =
+			"this program could not remove the file while another "
+			"node had mapped it; start the program again";
+		request_post(r, step, -ETXTBSY);
+		return true;
+	}
 	if (passes && !is_lost(r)) {
 		return false;
 	}

@@ -359,6 +359,19 @@ def only_its_own_node_takes_a_name_from_a_mapped_file(a, b):
     close(fd, pages)
 
 
+def a_recovery_that_could_not_remove_a_mapped_file_cannot_open_it(a, b):
+    put(a + "/region", b"old")
+    user = mapped(a + "/region")
+    fails(errno.ETXTBSY, os.unlink, b + "/region")
+    close(*user)
+    until(lambda: not claims(b + "/region"))
+    start(opened, b + "/region")()  # Other programs can.
+    equal(get(b + "/region"), b"old")
+    fails(errno.ETXTBSY, opened, b + "/region")
+    assert b"start the program again" in get(b + "/.error")
+    opened(b + "/region")
+
+
 def run_cat(path):
     return subprocess.Popen(["cat"], executable=path, stdin=subprocess.PIPE)
 

@@ -56,6 +56,11 @@ struct db_config {
 	 * one or two bytes, which are few, are cached all the same.
 	 */
 	uint8_t rarely_read;
+	/*
+	 * Bit N promises that no range deletion has ever covered a key whose
+	 * first byte is N. With an old RocksDB, other keys are slower to scan.
+	 */
+	uint32_t rangeless;
 	bool rewrite_tables; /* Convert other table formats; may take 20 s. */
 	const struct logger *logger; /* NULL disables logging. */
 };
@@ -144,7 +149,7 @@ void db_batch_delete(struct db_batch *batch, const void *key, size_t key_len);
 /*
  * Deletes the keys in [first, end), where first < end and both have `key_len`
  * bytes. This slows every read until it is compacted, so use it only for many
- * keys.
+ * keys. The range must respect db_config.rangeless.
  */
 void db_batch_delete_range(struct db_batch *batch, const void *first,
 			   const void *end, size_t key_len);

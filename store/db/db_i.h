@@ -15,6 +15,7 @@ struct db {
 	struct file_id dir_id; /* Unknown for a read-only database. */
 	char *clone; /* A temporary clone that is open instead, or NULL. */
 	enum db_mode mode;
+	uint32_t rangeless; /* As in db_config. */
 	rocksdb_t *db;
 	rocksdb_options_t *options;
 	rocksdb_block_based_table_options_t *table_options;

@@ -7,6 +7,11 @@
  * space, RocksDB refuses all writes and retries the flush every 5 s. It never
  * recovers from EDQUOT, which is therefore reported as -EIO, not -ENOSPC.
  *
+ * Before RocksDB 8.7 (SCANS_DROP_ERRORS), an iterator that applies range
+ * deletions can drop a read error, and go on without the rest of that level;
+ * see facebook/rocksdb pull requests 11782 and 11786. There, our iterators
+ * ignore range deletions, and look up each key that one may cover.
+ *
  * Thread: any; db_compact_prepare() and db_compact() one at a time. RocksDB
  * starts its own threads on open.
  */
@@ -76,7 +81,9 @@ struct db_iter {
 	rocksdb_iterator_t *it;
 	uint64_t cache_version;
 	bool has_snapshot;
-	unsigned records; /* Read so far. */
+	struct db_snapshot *own_snapshot; /* Or NULL. */
+	bool looks_up_keys; /* `it` may return keys of deleted ranges. */
+	unsigned records;   /* Read so far. */
 	bool positioned;
 	bool on_record; /* The current record was already returned. */
 	size_t prefix_len;
@@ -91,6 +98,7 @@ struct db_batch {
 	 * It has a range deletion, at which rocksdb_writebatch_iterate() stops.
 	 */
 	bool has_range;
+	uint32_t range_bits; /* The bits of db.rangeless that it contradicts. */
 };
 
 /* ---- Errors --------------------------------------------------------- */
@@ -463,6 +471,7 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	db = check_calloc(1, sizeof(*db));
 	db->dir = check_strdup(config->dir);
 	db->mode = config->mode;
+	db->rangeless = config->rangeless;
 	db->logger = config->logger != NULL ? *config->logger
 					    : (struct logger){.fd = -1};
 	record_cache_init(&db->records,
@@ -702,6 +711,32 @@ static bool prefix_upper_bound(uint8_t *end, const void *prefix, size_t *len)
 	return *len > 0;
 }
 
+static uint32_t rangeless_bit(unsigned first)
+{
+	return first < UINT32_WIDTH ? 1U << first : 0;
+}
+
+static bool needs_lookups(const struct db *db, const uint8_t *prefix,
+			  size_t len)
+{
+	return SCANS_DROP_ERRORS && db->mode != DB_VERIFY &&
+	       (len == 0 || (db->rangeless & rangeless_bit(prefix[0])) == 0);
+}
+
+/* RocksDB's iterator copies the options, which then serve the lookups. */
+static void create_iterator(struct db_iter *iter)
+{
+	if (SCANS_DROP_ERRORS) {
+		rocksdb_readoptions_set_ignore_range_deletions(iter->options,
+							       1);
+	}
+	iter->it = rocksdb_create_iterator(iter->db->db, iter->options);
+	if (iter->looks_up_keys) {
+		rocksdb_readoptions_set_ignore_range_deletions(iter->options,
+							       0);
+	}
+}
+
 /* Consumes `options`. */
 static struct db_iter *open_iter(struct db *db, rocksdb_readoptions_t *options,
 				 const struct db_snapshot *at,
@@ -710,6 +745,10 @@ static struct db_iter *open_iter(struct db *db, rocksdb_readoptions_t *options,
 	struct db_iter *iter = check_calloc(1, sizeof(*iter) + 2 * prefix_len);
 
 	iter->db = db;
+	iter->looks_up_keys = needs_lookups(db, prefix, prefix_len);
+	if (iter->looks_up_keys && at == NULL) {
+		at = iter->own_snapshot = db_snapshot_open(db);
+	}
 	iter->cache_version = at == NULL ? record_cache_version(&db->records)
 					 : at->cache_version;
 	iter->options = options;
@@ -728,7 +767,7 @@ static struct db_iter *open_iter(struct db *db, rocksdb_readoptions_t *options,
 		iter->has_snapshot = true;
 	}
 	disable_perf_counters();
-	iter->it = rocksdb_create_iterator(db->db, iter->options);
+	create_iterator(iter);
 	return iter;
 }
 
@@ -755,6 +794,9 @@ void db_iter_close(struct db_iter *iter)
 	}
 	rocksdb_iter_destroy(iter->it);
 	rocksdb_readoptions_destroy(iter->options);
+	if (iter->own_snapshot != NULL) {
+		db_snapshot_close(iter->db, iter->own_snapshot);
+	}
 	free(iter);
 }
 
@@ -805,12 +847,12 @@ static void renew(struct db_iter *iter)
 	size_t len;
 	const char *key = rocksdb_iter_key(old, &len);
 
-	iter->it = rocksdb_create_iterator(iter->db->db, iter->options);
+	create_iterator(iter);
 	rocksdb_iter_seek(iter->it, key, len);
 	rocksdb_iter_destroy(old);
 }
 
-int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err)
+static int step(struct db_iter *iter, struct db_record *out, struct err *err)
 {
 	char *message = NULL;
 
@@ -832,6 +874,35 @@ int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err)
 	out->key = (const uint8_t *)rocksdb_iter_key(iter->it, &out->key_len);
 	out->value = (const uint8_t *)rocksdb_iter_value(iter->it, &out->len);
 	return 1;
+}
+
+/* Returns 1 if the record exists, 0 if its range is deleted, or an error. */
+static int look_up(const struct db_iter *iter, const struct db_record *record,
+		   struct err *err)
+{
+	char *message = NULL;
+	rocksdb_pinnableslice_t *slice = rocksdb_get_pinned(
+		iter->db->db, iter->options, (const char *)record->key,
+		record->key_len, &message);
+
+	if (slice == NULL) {
+		return convert_error(iter->db, message, err);
+	}
+	rocksdb_pinnableslice_destroy(slice);
+	return 1;
+}
+
+int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err)
+{
+	int rv;
+
+	while ((rv = step(iter, out, err)) > 0 && iter->looks_up_keys) {
+		rv = look_up(iter, out, err);
+		if (rv != 0) {
+			break;
+		}
+	}
+	return rv;
 }
 
 /* ---- Writing --------------------------------------------------------- */
@@ -870,6 +941,11 @@ void db_batch_delete(struct db_batch *batch, const void *key, size_t key_len)
 void db_batch_delete_range(struct db_batch *batch, const void *first,
 			   const void *end, size_t key_len)
 {
+	const unsigned after = *(const uint8_t *)end + (key_len > 1 ? 1U : 0U);
+
+	for (unsigned byte = *(const uint8_t *)first; byte < after; byte++) {
+		batch->range_bits |= rangeless_bit(byte);
+	}
 	rocksdb_writebatch_delete_range(batch->batch, first, key_len, end,
 					key_len);
 	rocksdb_writebatch_delete(batch->batch, first, key_len);
@@ -881,6 +957,7 @@ int db_write(struct db *db, const struct db_batch *batch, struct err *err)
 	rocksdb_writebatch_t *changes = batch->has_range ? NULL : batch->batch;
 	char *message = NULL;
 
+	CHECK((batch->range_bits & db->rangeless) == 0);
 	disable_perf_counters();
 	record_cache_begin_write(&db->records, changes);
 	rocksdb_write(db->db, db->no_wal, batch->batch, &message);

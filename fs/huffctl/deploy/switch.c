@@ -38,6 +38,15 @@ static int make_saved_parent(const struct switching *s, const char *path)
 	return dir;
 }
 
+static bool has_other_copy(const struct switching *s, const char *path,
+			   int parent)
+{
+	const struct item *old = list_find(&s->base, path);
+
+	return old != NULL && old->stamp != STAMP_FOREIGN &&
+	       !S_ISDIR(old->mode) && item_is_in(old, parent);
+}
+
 /*
  * Removes a file, or moves it to s->saved if this may be its only copy. With
  * `keeps_name`, the file also stays in place, for a rename to replace it.
@@ -45,11 +54,9 @@ static int make_saved_parent(const struct switching *s, const char *path)
 static void save_if_local(const struct switching *s, const char *path,
 			  int parent, const char *name, bool keeps_name)
 {
-	const struct item *old = list_find(&s->base, path);
 	int to;
 
-	if (old != NULL && old->stamp != STAMP_FOREIGN && !S_ISDIR(old->mode) &&
-	    item_is_in(old, parent)) {
+	if (has_other_copy(s, path, parent)) {
 		if (!keeps_name) {
 			step_must_syscall(unlinkat(parent, name, 0), "remove",
 					  path);
@@ -82,8 +89,11 @@ static struct stat stat_at(int parent, const char *name)
 	return st;
 }
 
-/* Removes base paths that s->next lacks. A directory with local files stays. */
-static void remove_below(const struct switching *s, const char *top)
+/*
+ * Removes base paths that s->next lacks. A directory with local files stays.
+ * Without `saves`, so do the files that would have to be saved.
+ */
+static void remove_below(const struct switching *s, const char *top, bool saves)
 {
 	const size_t len = strlen(top);
 
@@ -105,8 +115,11 @@ static void remove_below(const struct switching *s, const char *top)
 			       .st_mode;
 		if (S_ISDIR(mode)) {
 			(void)unlinkat(parent, name, AT_REMOVEDIR);
-		} else if (mode != 0) {
+		} else if (mode != 0 && saves) {
 			save_if_local(s, path, parent, name, false);
+		} else if (mode != 0 && has_other_copy(s, path, parent)) {
+			step_must_syscall(unlinkat(parent, name, 0), "remove",
+					  path);
 		}
 		(void)close(parent);
 	}
@@ -200,7 +213,8 @@ static void put(const struct switching *s, const struct item *it,
 		make_newer(s, it, &old);
 	}
 	if (S_ISDIR(old.st_mode)) {
-		remove_below(s, it->path);
+		/* One rename saves the rest, so nothing may be saved before. */
+		remove_below(s, it->path, false);
 		if (unlinkat(parent, name, AT_REMOVEDIR) != 0) {
 			save_if_local(s, it->path, parent, name, false);
 		}
@@ -234,7 +248,7 @@ void switch_apply(const struct switching *s)
 			put(s, it, &parent);
 		}
 	}
-	remove_below(s, ".");
+	remove_below(s, ".", true);
 	LIST_EACH (it, &s->next) {
 		if (S_ISDIR(it->mode) && is_staged(s, it)) {
 			set_access(s, it, true);

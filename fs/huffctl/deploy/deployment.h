@@ -19,7 +19,8 @@
  *    A missing source is an error. So is one that lacks files of the base, and
  *    is still losing or regaining them: half of an rm -rf would otherwise stay
  *    deployed. Only a reset accepts a source that has been emptied, or is not
- *    that of the base.
+ *    that of the base. A reset that changes an option is no decision to empty
+ *    the directory, or to restrict it under rule 4.
  * 2. A path is due for an update if the source differs there from both the base
  *    and the directory. Local changes therefore stay. A reset, which is what
  *    deploy add does, compares only with the directory.
@@ -119,6 +120,7 @@ struct deployment {
 	uint64_t timeout_ms; /* For each command. */
 	bool takes_turns;    /* --one-at-a-time */
 	bool is_reset;
+	bool changes_options; /* The reset is no exact repetition. */
 	/* Retry a blamed edit now if it has had fewer retries than this. */
 	unsigned retries_due;
 	bool holds_revision; /* Staging protects `seen` from pruning. */

@@ -41,6 +41,9 @@ void deploy_unit_forget(const char *directory); /* Deletes the file. */
 
 bool deploy_unit_exists(const char *directory); /* Checks for its file. */
 
+/* Returns true if the directory has a valid file with other options. */
+bool deploy_unit_differs(const struct deploy_unit *unit);
+
 /* Returns false if the directory has no valid file. */
 bool deploy_unit_source(const char *directory, char out[PATH_MAX]);
 

@@ -200,6 +200,17 @@ uint64_t control_find(struct control *control, uint64_t parent,
 
 /* ---- Attributes ------------------------------------------------------- */
 
+/*
+ * A request does not show its caller's capabilities. So if root owns the file,
+ * it gets only the others' rights, and the kernel asks for CAP_DAC_OVERRIDE.
+ */
+static uint32_t shown_mode(uint32_t mode)
+{
+	const uint32_t reserved = (~mode & S_IRWXO) << 6;
+
+	return geteuid() == 0 ? mode & ~reserved : mode;
+}
+
 /* The daemon's user owns the files, so only that user and root can write. */
 static void fill_attributes(uint64_t ino, const struct control_file *file,
 			    struct inode *out)
@@ -208,7 +219,7 @@ static void fill_attributes(uint64_t ino, const struct control_file *file,
 
 	*out = (struct inode){
 		.ino = ino,
-		.mode = file->mode,
+		.mode = shown_mode(file->mode),
 		.uid = geteuid(),
 		.gid = getegid(),
 		.nlink = S_ISDIR(file->mode) ? 2 : 1,

@@ -106,8 +106,8 @@ int import_run(const struct arguments *args)
 	struct err err = {.text = ""};
 
 	if (control_is_denied(args->mount, ".txn")) {
-		output_die(ERR_EXIT_DENIED,
-			   "only root and the daemon's user can import");
+		output_die(ERR_EXIT_DENIED, "only %s can import",
+			   control_admins());
 	}
 	if (path_is_ambiguous(args->second_operand)) {
 		output_die(ERR_EXIT_USAGE,

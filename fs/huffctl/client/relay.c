@@ -167,11 +167,9 @@ static int probe(const char *mount, const char *path, struct err *err)
 		return 0;
 	}
 	if (rv == -ENODATA) {
-		return FAIL_WITH(
-			rv, err, ERR_EXIT_MISMATCH,
-			"cannot watch %s: it is a control file, or the "
-			"daemon is of an older release and needs a reload",
-			t.path);
+		return FAIL_WITH(rv, err, ERR_EXIT_MISMATCH,
+				 "cannot watch %s: it is a control file",
+				 t.path);
 	}
 	return FAIL_WITH(rv, err,
 			 rv == -EACCES ? ERR_EXIT_DENIED : ERR_EXIT_UNAVAILABLE,

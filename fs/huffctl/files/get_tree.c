@@ -336,7 +336,7 @@ static int attempt_bulk(struct walk *w, const struct mount_call *call)
 	struct tree_stream *tree;
 	int rv;
 
-	/* The daemon may be older, or a sandbox may hide the file. */
+	/* A sandbox may hide the file. */
 	if (geteuid() != 0 || tree_open(&tree, call->mount) != 0) {
 		return -EOPNOTSUPP;
 	}

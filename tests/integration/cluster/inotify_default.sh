@@ -2,8 +2,7 @@
 #
 # Checks that inotify is on unless it is switched off, and that it does not keep a mount busy.
 #
-# Usage: inotify_default.sh [user]              as an unprivileged user
-#        inotify_default.sh released RELEASE    reloads from a release in which it is off by default
+# Usage: inotify_default.sh [user]    as an unprivileged user
 
 . "$(dirname "$0")/../lib/user_lib.sh"
 [ "${1:-}" != user ] || rerun_as_user "$@"
@@ -55,18 +54,9 @@ ctypes.CDLL(None).prctl(4, 0)
 os.listdir(sys.argv[1])' "$M2" && has_logged inotify-everywhere 2
 }
 
-if [ "${1:-}" = released ]; then
-	. "$(dirname "$0")/../lib/release_lib.sh"
-	select_release "$2"
-	must "the release is built" build_release
-	install_program "$OLD"
-	: >"$CONF"
-else
-	echo "inotify = false" >"$CONF"
-fi
+echo "inotify = false" >"$CONF"
 must "two nodes start" eval 'start_cluster 1 && start'
 check "a node with inotify off has no helper" not helper
-install_program "$BUILT"
 : >"$CONF"
 check "a mount without inotify reloads although the default is on" reload "$(pid_of 2)"
 check "it reloads again" reload "$(pid_of 2)"

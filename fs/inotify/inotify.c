@@ -38,7 +38,6 @@ struct inotify {
 	/* Constant. */
 	struct requests *requests;
 	struct invalidator *invalidator;
-	bool suspects_fanotify; /* In any call that is not identified. */
 	/* Directories renamed up to this revision have had their IN_CREATE. */
 	_Atomic uint64_t moves_replayed;
 
@@ -333,9 +332,7 @@ static void save_record(struct inotify *inotify) REQUIRES(inotify->lock)
 
 	ledger_put(known->files->ledger, &inotify->record.slot,
 		   &inotify->record);
-	atomic_store(&inotify->replay.needs_mount,
-		     saved->has_fanotify != 0 || (saved->tracks_watches == 0 &&
-						  inotify->suspects_fanotify));
+	atomic_store(&inotify->replay.needs_mount, saved->has_fanotify != 0);
 	atomic_store(&known->tracks_watches, saved->tracks_watches != 0);
 }
 
@@ -393,6 +390,9 @@ static void find_start(struct inotify *inotify, struct files *files)
 			break;
 		}
 	}
+	/* A mark may be unseen: with -o cache, or by the last daemon. */
+	inotify->record.inotify.has_fanotify |=
+		inotify->record.inotify.tracks_watches == 0;
 	inotify->revision = inotify->record.inotify.replayed;
 	save_record(inotify);
 	mutex_unlock(&inotify->lock);
@@ -412,7 +412,6 @@ int inotify_start(struct inotify **out, const struct inotify_config *config)
 	replay->session = config->session;
 	replay->mountpoint = config->mountpoint;
 	replay->caches = config->invalidator->cache_s > 0;
-	inotify->suspects_fanotify = config->is_explicit || replay->caches;
 	replay->device = config->device;
 	replay->logger = config->logger;
 	replay->answers.fuse_fd = fuse_session_fd(config->session);
@@ -523,6 +522,9 @@ void inotify_detect_watch(struct inotify *inotify, const struct request *r)
 		return;
 	}
 	watch = caller_watch(r->tid);
+	if (watch == CALLER_MAY_WATCH_ALL && r->uid == 0) {
+		watch = CALLER_USES_FANOTIFY;
+	}
 	if (watch == CALLER_WATCHES_INODE) {
 		known_note_watch(&inotify->replay.known, r->ino);
 	} else if (watch == CALLER_USES_FANOTIFY ||

@@ -36,9 +36,9 @@
  * without a watch.
  *
  * fanotify needs the helper's calls on the mount itself, which they keep busy
- * (mount_copy.h). An unidentified call is rarely fanotify_mark(2), so it counts
- * as one only if the option is explicit, or with -o cache. Otherwise the daemon
- * goes on looking for that call.
+ * (mount_copy.h). Marking a mount needs privileges, so an unidentified call
+ * counts as fanotify_mark(2) only if it is root's. After another user's, the
+ * daemon goes on looking for that call.
  *
  * `inotify` is NULL if the option is off, and every function accepts that.
  *

@@ -69,11 +69,11 @@ end_watcher
 
 if [ "$(id -u)" = 0 ] || unshare -Um true 2>/dev/null; then
 	unmounts_beside_writes "a node"
-	prefix_of() {
-		[ "$(id -u)" != 0 ] || echo setpriv --bounding-set -sys_ptrace
-	}
-	must "node 2 meets a caller that it cannot inspect" eval 'start && poll call_unidentified'
-	unmounts_beside_writes "a node that cannot inspect its callers"
+	# An unidentified call of root's counts as a fanotify mark, which keeps the mount busy.
+	if [ "$(id -u)" != 0 ]; then
+		must "node 2 meets a caller that it cannot inspect" eval 'start && poll call_unidentified'
+		unmounts_beside_writes "a node that cannot inspect a user"
+	fi
 else
 	skip "fusermount3 -u works beside remote writes" "the helper can use no copy of the mount"
 	must "node 2 stops" stop_node_of 2

@@ -214,6 +214,8 @@ esac
 NODE_OPTIONS=$DEFAULT_OPTIONS
 check "without --inotify, an uninspectable program's watch sees a write" \
 	alone sees "$WRITE" inotify "$M2/d"
+check "without --inotify, an uninspectable program's fanotify on the mount sees a write" \
+	alone sees "$WRITE" fanotify "$M2" mount
 
 check "the nodes stop" stop_cluster
 finish

@@ -21,6 +21,7 @@
 #include "store/history/history.h"
 
 enum { TYPE_SHIFT = 12 }; /* The position of S_IFMT in a mode. */
+enum { OP_MASK = 0x3f };
 
 struct slot {
 	uint64_t ino;
@@ -29,8 +30,9 @@ struct slot {
 	uint64_t origin;
 	uint32_t path_at; /* The offset in `paths`. */
 	uint16_t path_len;
-	uint8_t op : 7;
+	uint8_t op : 6;
 	bool is_lock_record : 1;
+	bool has_one_name : 1;
 	uint8_t type;
 };
 
@@ -164,8 +166,9 @@ static void append(struct watch *watch, const struct event *event)
 		.origin = event->origin,
 		.path_at = watch->paths_end,
 		.path_len = (uint16_t)event->path_len,
-		.op = event->op & INT8_MAX,
+		.op = event->op & OP_MASK,
 		.is_lock_record = event->is_lock_record,
+		.has_one_name = event->has_one_name,
 		.type = (uint8_t)(event->type >> TYPE_SHIFT),
 	};
 	head = head_len(slot);
@@ -194,6 +197,7 @@ static void copy_event(struct watch *watch, uint64_t revision,
 		.origin = slot->origin,
 		.op = slot->op,
 		.is_lock_record = slot->is_lock_record,
+		.has_one_name = slot->has_one_name,
 		.type = (uint32_t)slot->type << TYPE_SHIFT,
 		.path = out->path,
 		.path_len = slot->path_len,
@@ -450,8 +454,9 @@ bool watcher_next_wanted(struct watcher *watcher,
 {
 	const unsigned max =
 		watcher->is_too_old ? WATCH_HISTORY_SKIPS_MAX : WATCH_SKIPS_MAX;
+	unsigned linked = 0;
 
-	for (unsigned i = 0; i < max; i++) {
+	for (unsigned i = 0; i < max && linked < WATCH_LINKED_SKIPS_MAX; i++) {
 		if (!watcher_next(watcher, out)) {
 			return false;
 		}
@@ -459,6 +464,7 @@ bool watcher_next_wanted(struct watcher *watcher,
 		    is_wanted(watcher->ctx, &out->event)) {
 			return true;
 		}
+		linked += event_may_reach_links(&out->event);
 	}
 	fill_notice(watcher, WATCH_SKIPPED, out);
 	return true;

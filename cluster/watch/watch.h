@@ -19,6 +19,8 @@ enum { WATCH_EVENTS_MAX = 65536, WATCH_PATH_BYTES_MAX = 2 * 1024 * 1024 };
 
 /* One call skips at most this many events of the ring, or of the history. */
 enum { WATCH_SKIPS_MAX = 4096, WATCH_HISTORY_SKIPS_MAX = 32 };
+/* The same for files with several names, which is_wanted() may look up. */
+enum { WATCH_LINKED_SKIPS_MAX = 32 };
 
 struct store;
 struct watch; /* From node_watch(). */

@@ -3,9 +3,9 @@
  * user.huffleraft.wait.REVISION.
  *
  * The value is "N changed" as soon as an event after REVISION affects the file
- * (event_affects()), if that cannot be found out soon, or if REVISION is 0.
- * Otherwise it is "N quiet", after at most WAIT_MAX_MS and a read barrier. The
- * next wait takes N.
+ * (event_affects(), paths_find_link()), if that cannot be found out soon, or if
+ * REVISION is 0. Otherwise it is "N quiet", after at most WAIT_MAX_MS and a
+ * read barrier. The next wait takes N.
  *
  * The kernel has checked the permission to read the file, and holds no lock
  * meanwhile. Nothing is kept between two waits, so a reload only ends them.

@@ -11,6 +11,7 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/stat.h>
 
 enum {
 	EVENT_PATH_MAX = 4095,
@@ -52,7 +53,8 @@ struct event {
 	/* From CLUSTER_VERSION_LOCK_RECORDS on: EVENT_LOCK_XATTR has changed.
 	 */
 	bool is_lock_record;
-	uint32_t type; /* S_IFREG, S_IFDIR, ... */
+	bool has_one_name; /* False if unknown, as in the history. */
+	uint32_t type;     /* S_IFREG, S_IFDIR, ... */
 	/*
 	 * NUL-terminated and relative to the root, which is ".". A change at a
 	 * path longer than EVENT_PATH_MAX is reported as EVENT_MODIFY of the
@@ -62,3 +64,11 @@ struct event {
 	const char *path;
 	size_t path_len;
 };
+
+/* Returns true if the event may have changed a file under other names too. */
+static inline bool event_may_reach_links(const struct event *event)
+{
+	return (event->op == EVENT_MODIFY || event->op == EVENT_ATTRIB) &&
+	       !S_ISDIR(event->type) && !event->has_one_name &&
+	       !event->is_lock_record;
+}

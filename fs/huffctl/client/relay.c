@@ -166,11 +166,6 @@ static int probe(const char *mount, const char *path, struct err *err)
 	if (rv >= 0 || is_transient(rv)) {
 		return 0;
 	}
-	if (rv == -ENODATA) {
-		return FAIL_WITH(rv, err, ERR_EXIT_MISMATCH,
-				 "cannot watch %s: it is a control file",
-				 t.path);
-	}
 	return FAIL_WITH(rv, err,
 			 rv == -EACCES ? ERR_EXIT_DENIED : ERR_EXIT_UNAVAILABLE,
 			 "cannot watch %s: %s", t.path,

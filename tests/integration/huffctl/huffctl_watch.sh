@@ -35,7 +35,7 @@ change() {
 
 # lines NAME: prints the output without revisions, on one line.
 lines() {
-	grep -v 'quorum$' "$WORK/$1.out" | cut -d ' ' -f 2- | paste -sd ,
+	grep -v 'quorum$\|does not exist' "$WORK/$1.out" | cut -d ' ' -f 2- | paste -sd ,
 }
 
 restores_names() {

@@ -230,7 +230,13 @@ int credentials_load(struct credentials *out,
 	if (conflict != NULL) {
 		return FAIL_WITH(-EINVAL, err, ERR_EXIT_USAGE, "%s", conflict);
 	}
-	rv = load_tokens(&loaded, source, err);
+	rv = tls_check_library(source->token.len > 0 ||
+				       has(source, CREDENTIALS_TOKEN) ||
+				       has(source, CREDENTIALS_CERT),
+			       err);
+	if (rv == 0) {
+		rv = load_tokens(&loaded, source, err);
+	}
 	if (rv == 0 && has(source, CREDENTIALS_CERT)) {
 		rv = load_certificate(&loaded, source->paths, err);
 	}

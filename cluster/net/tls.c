@@ -40,6 +40,26 @@ struct tls {
 	const char *reason;        /* The static part of `failure`, or NULL. */
 };
 
+int tls_check_library(bool needs_tls, struct err *err)
+{
+	SSL_CTX *context = needs_tls ? SSL_CTX_new(TLS_method()) : NULL;
+	uint8_t hash[EVP_MAX_MD_SIZE];
+	const bool works =
+		(!needs_tls ||
+		 (context != NULL &&
+		  SSL_CTX_set_ciphersuites(context, SUITES) == 1)) &&
+		EVP_Digest("", 0, hash, NULL, EVP_sha256(), NULL) == 1;
+
+	SSL_CTX_free(context);
+	if (!works) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"OpenSSL is unusable: %s; check that the providers in openssl.cnf, such as FIPS, are installed",
+			tls_last_reason());
+	}
+	ERR_clear_error();
+	return works ? 0 : -ENOTSUP;
+}
+
 SSL_CTX *tls_context_new(void)
 {
 	SSL_CTX *context = SSL_CTX_new(TLS_method());

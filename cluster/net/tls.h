@@ -14,6 +14,8 @@
 
 #include <openssl/x509.h>
 
+#include "store/base/err.h"
+
 enum {
 	TLS_KEY = 32,               /* Bytes of a pre-shared key. */
 	TLS_RECORD_MAX = 16 * 1024, /* Bytes of plain text in one record. */
@@ -31,6 +33,12 @@ struct tls_verdict {
 	int64_t cert_expiry_s;
 	int64_t ca_expiry_s;
 };
+
+/*
+ * Checks that openssl.cnf leaves OpenSSL usable: for SHA-256, and with
+ * `needs_tls` for tls_context_new(). Errors: -ENOTSUP.
+ */
+int tls_check_library(bool needs_tls, struct err *err);
 
 /* Returns a context that trusts no certificate. Owns: SSL_CTX_free(). */
 SSL_CTX *tls_context_new(void);

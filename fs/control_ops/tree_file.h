@@ -11,7 +11,10 @@
  * last record shows that the tree is complete, and an error repeats at each
  * later READ. A reader holds a view and one batch of names, but no lock.
  *
- * Thread: FUSE workers.
+ * A READ can take long, so only one at a time runs on a FUSE worker. The others
+ * take turns on the work queue.
+ *
+ * Thread: FUSE workers and the work queue.
  */
 #pragma once
 
@@ -31,6 +34,7 @@ struct tree_readers {
 	struct mutex lock;
 	struct tree_reader *head GUARDED_BY(lock);
 	_Atomic unsigned running_n; /* Those that have a view. */
+	atomic_bool has_worker;     /* A READ runs on a FUSE worker. */
 };
 
 /* Ends the requests that have been idle for too long. Thread: the tick. */

@@ -123,7 +123,7 @@ _huffctl_command() {
 		_huffleraft_offer "$2" --help
 	elif ((typed < n)); then
 		_huffleraft_offer "$2" "${names[typed]}"
-	elif [[ ${operands[typed - n]-} == MEMBER ]]; then
+	elif [[ ${operands[typed - n]-} == @(MEMBER|NODE) ]]; then
 		_huffctl_members "$1" "$2"
 	elif [[ ${names[0]} == config && ${operands[typed - n]-} == NAME ]]; then
 		_huffctl_settings "$2"

@@ -331,6 +331,16 @@ const struct subcommand subcommands[] = {
 		 "  # huffctl deploy add /mnt/kv/bind /etc/bind --check named-checkconf \\\n"
 		 "        --service named --one-at-a-time\n",
 	 .options = DEPLOY YES},
+	{.name = "deploy copy",
+	 .operand = "NODE [DIR...]",
+	 .run = deploy_copy,
+	 .page = "deploy",
+	 .help = "Sets up the deployments of NODE on this machine, or only those of each DIR.\n"
+		 "NODE is a present or former member, or this machine. The command shows what\n"
+		 "it will run, and asks. For root.\n"
+		 "\n"
+		 "  # huffctl deploy copy one\n",
+	 .options = YES MOUNT},
 	{.name = "deploy status",
 	 .run = deploy_status,
 	 .page = "deploy",

@@ -29,6 +29,7 @@
 struct arguments {
 	const char *operand;
 	const char *second_operand;
+	const char *const *operands; /* All of them, and then NULL. */
 	const char *data_dir; /* Set if the command accepts --data-dir. */
 	/*
 	 * Set if the command accepts --mount: the root of a mount whose daemon
@@ -67,6 +68,7 @@ struct arguments {
 	bool watch;
 	bool once;
 	bool takes_turns;
+	bool is_copy; /* deploy copy runs this deploy add. */
 	bool learner;
 	bool witness;
 	bool no_inotify;
@@ -116,13 +118,14 @@ int transaction_put(const struct arguments *args);
 int transaction_delete(const struct arguments *args);
 int watch_run(const struct arguments *args); /* Returns only after an error. */
 
-/* In deploy/. main.c looks up a mount only for status. */
+/* In deploy/. main.c looks up a mount only for copy and status. */
 int deploy_add(const struct arguments *args);
+int deploy_copy(const struct arguments *args);
 int deploy_remove(const struct arguments *args);
 int deploy_run(const struct arguments *args);
 int deploy_status(const struct arguments *args);
 /*
- * For join: names the deployments of former members that this machine lacks.
+ * For init and join: names the deployments of former members.
  * With `replaces`, an unreachable member counts as a former one.
  */
 void deploy_name_lost(const char *mount, bool replaces);

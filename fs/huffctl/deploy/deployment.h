@@ -65,7 +65,8 @@
  *     is the source's current listing, its member is online, and its unit has
  *     not failed.
  * 14. Registrations and reports count only in a directory that is private to
- *     root. huffctl takes no command from them, and no path to write to.
+ *     root. Only deploy copy takes commands and paths from them, and only from
+ *     an intact registration that it has shown (registration.h, copy.c).
  *
  * ONE AT A TIME (turn.c)
  *
@@ -120,7 +121,8 @@ struct deployment {
 	uint64_t timeout_ms; /* For each command. */
 	bool takes_turns;    /* --one-at-a-time */
 	bool is_reset;
-	bool changes_options; /* The reset is no exact repetition. */
+	/* The reset is no exact repetition of deploy add. */
+	bool changes_options;
 	/* Retry a blamed edit now if it has had fewer retries than this. */
 	unsigned retries_due;
 	bool holds_revision; /* Staging protects `seen` from pruning. */
@@ -138,6 +140,10 @@ struct deployment {
 	struct err failure;
 	struct outcome outcome;
 };
+
+/* ---- deploy.c ---- */
+
+void deploy_require_root(void);
 
 /* ---- place.c ---- */
 
@@ -191,6 +197,11 @@ struct list reader_list(const struct reader *r);
 
 /* The stamp of a base's item that came from another cluster or source. */
 enum { STAMP_FOREIGN = 0 };
+
+struct report;
+
+/* Returns the `origin` of a listing of that source in the node's cluster. */
+uint64_t stage_origin(const struct report *node, const char *source);
 
 /* Returns the base, with STAMP_FOREIGN if its cluster or source differs. */
 struct list stage_load_base(const struct list *staged);

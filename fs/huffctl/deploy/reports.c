@@ -149,13 +149,17 @@ static void store(const struct deployment *d, const char *suffix,
 
 void reports_register(void *deployment)
 {
-	struct deployment *d = deployment;
-	const json_t *value = json_pack("{s:s, s:s}", "directory", d->directory,
-					"source", d->source.relative);
+	const struct deployment *d = deployment;
+	static struct report node;
+	const int dir = open_reports(d->source.mount, true, &node);
+	const json_t *value = registration_encode(d, node.name);
+	char path[NAME_MAX];
+	const char *name = path + sizeof(DEPLOY_REPORTS_DIR);
 
 	step_must_errno(value == NULL ? -EILSEQ : 0, "register",
 			d->source.relative);
-	store(d, "", value);
+	format_own_path(d, &node, "", path);
+	registration_store(dir, name, load(dir, name), value);
 }
 
 void reports_publish_edit(void *deployment)
@@ -190,11 +194,35 @@ void reports_withdraw(void *deployment)
 	store(deployment, REPORT_SUFFIX, NULL);
 }
 
+/* Otherwise deploy copy would bring a removed deployment back. */
+static void unregister_namesakes(const struct deployment *d)
+{
+	static struct report node;
+	const struct list files =
+		list_scan(open_reports(d->source.mount, false, &node),
+			  DEPLOY_REPORTS_DIR, LIST_TYPES);
+
+	LIST_EACH (it, &files) {
+		const char *directory;
+		const char *name;
+
+		if (has_suffix(it, "") && owner_of(it, &node, "") == NULL &&
+		    json_unpack(load(files.fd, it->path), "{s:s, s:s}",
+				"directory", &directory, "name", &name) == 0 &&
+		    strcmp(directory, d->directory) == 0 &&
+		    strcmp(name, node.name) == 0) {
+			step_must_syscall(unlinkat(files.fd, it->path, 0),
+					  "remove the report", it->path);
+		}
+	}
+}
+
 void reports_unregister(void *deployment)
 {
 	reports_withdraw(deployment);
 	store(deployment, EDIT_SUFFIX, NULL);
 	store(deployment, "", NULL);
+	unregister_namesakes(deployment);
 }
 
 const char *reports_lock_path(const struct deployment *d)
@@ -258,8 +286,10 @@ void reports_check_edits(void *deployment)
 }
 
 /* A damaged registration gives a row without a report. */
-static void read_row(int dir, const char *name, struct reports_row *row)
+static void read_row(const struct reports *r, int dir, const char *name,
+		     struct reports_row *row)
 {
+	json_t *registered = load(dir, name);
 	struct outcome *o = &row->outcome;
 	char report[PATH_MAX];
 	const char *directory = name;
@@ -268,19 +298,21 @@ static void read_row(int dir, const char *name, struct reports_row *row)
 	const char *notes = "";
 
 	(void)snprintf(report, sizeof(report), "%s" REPORT_SUFFIX, name);
-	row->has_report =
-		json_unpack(load(dir, name), "{s:s, s:s}", "directory",
-			    &directory, "source", &source) == 0 &&
-		json_unpack(load(dir, report), REPORT_FORMAT, "deployed",
-			    &o->deployed, "seen", &o->seen, "digest",
-			    &o->digest, "problem", &problem, "notes",
-			    &notes) == 0;
+	row->has_report = json_unpack(registered, "{s:s, s:s}", "directory",
+				      &directory, "source", &source) == 0 &&
+			  json_unpack(load(dir, report), REPORT_FORMAT,
+				      "deployed", &o->deployed, "seen",
+				      &o->seen, "digest", &o->digest, "problem",
+				      &problem, "notes", &notes) == 0;
 	(void)text_escape(row->directory, PATH_MAX, directory,
 			  strlen(directory), TEXT_MESSAGE);
 	(void)text_escape(o->problem, ERR_TEXT_MAX, problem, strlen(problem),
 			  TEXT_MESSAGE);
 	(void)snprintf(o->notes, NOTES_MAX, "%s", notes);
 	(void)snprintf(row->source.relative, PATH_MAX, "%s", source);
+	if (r->has_former) {
+		registration_decode(dir, name, registered, &row->registration);
+	}
 }
 
 void reports_read(void *reports)
@@ -302,6 +334,6 @@ void reports_read(void *reports)
 		r->rows[r->n] = (struct reports_row){.member = member};
 		(void)snprintf(r->rows[r->n].source.mount, PATH_MAX, "%s",
 			       r->mount);
-		read_row(files.fd, it->path, &r->rows[r->n++]);
+		read_row(r, files.fd, it->path, &r->rows[r->n++]);
 	}
 }

@@ -3,7 +3,7 @@
  * rules 12 to 16 in deployment.h. Members of other releases read these JSON
  * files too:
  *
- *   NODE-HASH          the registration: "directory" and "source"
+ *   NODE-HASH          the registration; see registration.h
  *   NODE-HASH.report   ephemeral: the fields of struct outcome
  *   NODE-HASH.edit     with --one-at-a-time, the record of edit.h: "source",
  *                      "contents" and "blamed"
@@ -14,8 +14,7 @@
  */
 #pragma once
 
-#include "fs/huffctl/client/report.h"
-#include "fs/huffctl/deploy/deployment.h"
+#include "fs/huffctl/deploy/registration.h"
 
 enum { REPORTS_ROWS_MAX = 1024 };
 
@@ -23,6 +22,7 @@ struct reports_row {
 	const struct report_member *member; /* NULL for a former member. */
 	char directory[PATH_MAX];           /* Safe for a terminal. */
 	struct path source;
+	struct registration registration; /* Only with `has_former`. */
 	bool has_report;
 	struct outcome outcome;
 };
@@ -41,8 +41,9 @@ void reports_register(void *deployment);
 void reports_publish_edit(void *deployment);
 /* Publishes the registration, the edit record and the report. */
 void reports_publish(void *deployment);
-void reports_withdraw(void *deployment);   /* Removes the report. */
-void reports_unregister(void *deployment); /* Removes all three files. */
+void reports_withdraw(void *deployment); /* Removes the report. */
+/* Removes all three files, and the registrations of former namesakes. */
+void reports_unregister(void *deployment);
 void reports_create_lock(void *deployment);
 
 /*

@@ -159,9 +159,9 @@ int shell_run(const struct deployment *d, const char *command,
 	pid_t pid;
 
 	(void)signal(SIGCHLD, SIG_DFL);
-	step_must_syscall(pipe2(output, O_CLOEXEC), "run", command);
-	step_must_syscall(pipe2(guard, O_CLOEXEC), "run", command);
-	pid = step_must_syscall(fork(), "run", command);
+	step_must_syscall(pipe2(output, O_CLOEXEC), "run", "a command");
+	step_must_syscall(pipe2(guard, O_CLOEXEC), "run", "a command");
+	pid = step_must_syscall(fork(), "run", "a command");
 	if (pid == 0) {
 		(void)process_kill_at_close(guard, setsid());
 		execute(d, command, candidate, output[1]);

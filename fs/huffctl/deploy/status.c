@@ -230,19 +230,20 @@ static void print_notes(struct reports_row *row)
 
 static void print_remedy(const struct deploy_unit *unit, void *reports)
 {
-	const struct reports_row *row =
-		find_or_add_own_row(reports, unit->directory);
-	char *command;
+	struct reports *r = reports;
+	const struct reports_row *row = find_or_add_own_row(r, unit->directory);
+	const char *name = r->node.name;
 
 	if (row == NULL || !is_unregistered(row)) {
 		return;
 	}
-	command = deploy_unit_command(unit);
-	(void)printf("%s: add %s again, or remove it:\n    %s\n"
-		     "    huffctl deploy remove %s\n",
-		     report_label(row->member), row->directory, command,
+	(void)printf("%s: set %s up again, or remove it:\n", name,
+		     row->directory);
+	(void)printf("    huffctl deploy copy %s", output_word(name));
+	(void)printf(" %s", output_word(unit->directory));
+	(void)printf(" --mount %s\n", output_word(r->mount));
+	(void)printf("    huffctl deploy remove %s\n",
 		     output_word(unit->directory));
-	free(command);
 }
 
 int deploy_status(const struct arguments *args)
@@ -363,7 +364,7 @@ static int compare_places(const void *left, const void *right)
 	const int order = strcmp(a->directory, b->directory);
 
 	return order != 0 ? order
-			  : strcmp(a->source.relative, b->source.relative);
+			  : strcmp(a->registration.name, b->registration.name);
 }
 
 /* Returns whether the row may be from the machine that this one replaces. */
@@ -390,6 +391,7 @@ void deploy_name_lost(const char *mount, bool replaces)
 	}
 	qsort(r->rows, r->n, sizeof(r->rows[0]), compare_places);
 	for (struct reports_row *row = r->rows; row < r->rows + r->n; row++) {
+		const struct registration *lost = &row->registration;
 		char source[PATH_MAX];
 
 		if (!may_be_lost(row, replaces) ||
@@ -400,11 +402,15 @@ void deploy_name_lost(const char *mount, bool replaces)
 			output_note(
 				"A former member had deployments that this machine lacks.");
 			output_note(
-				"  To take its place, repeat huffctl deploy add with the original options for:");
+				"  To take its place, run huffctl deploy copy with its name:");
 		}
 		(void)text_escape(source, sizeof(source), row->source.relative,
 				  strlen(row->source.relative), TEXT_MESSAGE);
-		output_note("    %s/%s %s", mount, source, row->directory);
+		output_note(
+			"    %s/%s %s, of %s", mount, source, row->directory,
+			lost->has_arguments
+				? lost->name
+				: "an older release, so repeat its deploy add");
 		last = row;
 	}
 }

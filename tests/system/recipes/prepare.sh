@@ -27,7 +27,9 @@ make_recipes() {
 		apt-get -qq install systemd-sysv
 		mkdir /packages
 		cd /packages
-		apt-get -qq download nginx nginx-common libnginx-mod-http-echo certbot dnsmasq caddy'
+		apt-get -qq download nginx nginx-common libnginx-mod-http-echo certbot dnsmasq caddy
+		mkdir -p postfix/partial
+		apt-get -qq install --download-only -o Dir::Cache::archives=/packages/postfix postfix'
 	[ -n "$micromamba" ] || return 0
 	rm -rf conda
 	"$micromamba" create -qy -p "$PWD/conda" -c conda-forge opentofu terraform traefik

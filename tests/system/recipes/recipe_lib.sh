@@ -184,3 +184,16 @@ start_authority() {
 add_service() {
 	block=$(documented "$2" "${3:-1}") && run "$1" "$block --yes"
 }
+
+# install_postfix I: the other recipes' machines have no mail server.
+install_postfix() {
+	run "$1" 'echo "postfix postfix/main_mailer_type select Local only" | debconf-set-selections
+		DEBIAN_FRONTEND=noninteractive dpkg --install /packages/postfix/*.deb
+		postconf virtual_alias_domains=example.com; systemctl restart postfix'
+}
+
+# answers_recipient I NAME CODE: waits until that machine's Postfix gives NAME@example.com that code.
+answers_recipient() {
+	poll run "$1" "curl -vm 10 smtp://127.0.0.1 --mail-rcpt $2@example.com -T /dev/null 2>&1 |
+		grep -A 2 '^> RCPT' | grep '^< $3 '"
+}

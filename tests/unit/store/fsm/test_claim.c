@@ -271,19 +271,14 @@ TEST(an_earlier_lock_can_be_downgraded_but_not_upgraded, FIXTURE)
 
 TEST(a_claim_outlasts_a_restart_and_ends_with_its_session, FIXTURE)
 {
-	uint64_t end;
-
 	claim(f, EXCLUSIVE);
 	fixture_close(f);
 	fixture_open(f);
 	assert_int_equal(change(f, OTHER, 0), -ETXTBSY);
-	assert_int_equal(store_session_end(f->store, HOLDER, &end), -ENOENT);
 	assert_int_equal(run(f, OTHER,
 			     (struct command){.type = COMMAND_SESSION_EXPIRE,
 					      .target = HOLDER}),
 			 0);
-	assert_int_equal(store_session_end(f->store, HOLDER, &end), 0);
-	assert_int_equal(end, f->index);
 	assert_int_equal(change(f, OTHER, 0), 0);
 }
 

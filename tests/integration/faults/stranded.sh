@@ -13,6 +13,7 @@ need_fuse
 
 SIGNAL=TERM
 [ "$1" = stop ] || SIGNAL=INT
+# shellcheck disable=SC2034 # lib.sh uses it.
 NODE_PREFIX="env --default-signal=INT NOTIFY_SOCKET=@nobody"
 MNT=$WORK/shared/kv
 STRANDED="cannot return"

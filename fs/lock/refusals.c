@@ -16,7 +16,8 @@ void refusals_add(struct refusals *refusals, const struct request *r,
 {
 	mutex_lock(&refusals->lock);
 	refusals->ring[refusals->added++ % REFUSALS_MAX] =
-		(struct refusal){ino, clock_ms() + REFUSAL_MS, r->tid, r->uid};
+		(struct refused_removal){ino, clock_ms() + REFUSAL_MS, r->tid,
+					 r->uid};
 	mutex_unlock(&refusals->lock);
 }
 
@@ -28,7 +29,7 @@ bool refusals_take(struct refusals *refusals, const struct request *r,
 
 	mutex_lock(&refusals->lock);
 	for (size_t i = 1; i <= REFUSALS_MAX; i++) {
-		struct refusal *at =
+		struct refused_removal *at =
 			&refusals->ring[(refusals->added - i) % REFUSALS_MAX];
 
 		if (at->until_ms <= now_ms) {

@@ -18,7 +18,7 @@ enum { REFUSALS_MAX = 1024, REFUSAL_MS = 60 * 1000 };
 
 struct refusals {
 	struct mutex lock;
-	struct refusal {
+	struct refused_removal {
 		uint64_t ino; /* The store's. 0 once it is taken. */
 		uint64_t until_ms;
 		pid_t tid;

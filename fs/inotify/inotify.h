@@ -59,7 +59,6 @@ struct inotify_config {
 	struct fuse_session *session;
 	const char *mountpoint;
 	dev_t device;
-	bool is_explicit; /* The option is set, and not only the default. */
 	struct invalidator *invalidator;
 	struct files *files;
 	struct generations *generations;

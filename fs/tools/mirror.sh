@@ -160,9 +160,11 @@ enter_subtree() {
 }
 
 # survey FILE: prints the KiB that a copy needs, and the number of files with links
-# elsewhere. Writes a record for each name to FILE.
+# elsewhere. Writes a record for each name to FILE. It leaves out the deployments'
+# registrations, whose commands can contain tokens.
 survey() {
-	find . -fprintf "$1" '%i %y %n %s %T@ %C@ %p\0' -printf '%s %y i%i %n\n' | awk '
+	find . -path ./.huffctl-deploy -prune -o \
+		-fprintf "$1" '%i %y %n %s %T@ %C@ %p\0' -printf '%s %y i%i %n\n' | awk '
 		{ size += $1 / 1024 + 4 }
 		$2 != "d" { outside += !seen[$3]++; outside -= seen[$3] == $4 }
 		END { printf "%.0f %d", size, outside }'

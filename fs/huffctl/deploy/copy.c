@@ -141,15 +141,15 @@ static void check_registration(const struct copy *c)
 {
 	const struct registration *r = &c->row->registration;
 
-	if (!r->has_arguments) {
+	if (!r->has_arguments || r->revision == 0) {
 		step_fail(
 			ERR_EXIT_FAILURE,
-			"its registration lacks the arguments; restart its unit on that member, or use huffctl deploy add");
-	}
-	if (!r->is_intact) {
-		step_fail(
-			ERR_EXIT_FAILURE,
-			"another user may have changed its registration; restart its unit on that member, or use huffctl deploy add");
+			"%s; restart its unit if that member still runs, or else read it in %s/" DEPLOY_REPORTS_DIR
+			"/%s-*, and use huffctl deploy add",
+			r->has_arguments
+				? "another user may have changed its registration"
+				: "its registration lacks the arguments",
+			plan->reports.mount, r->id);
 	}
 	if (c->unit.directory[0] != '/' || path_is_ambiguous(c->unit.source)) {
 		step_fail(ERR_EXIT_FAILURE,
@@ -157,11 +157,13 @@ static void check_registration(const struct copy *c)
 	}
 }
 
-/* Returns true if it is registered here, and has this cluster's files. */
+/*
+ * Returns true if it is registered here, its unit runs, and its service has
+ * accepted files of this cluster. It enters the work directory.
+ */
 static bool is_set_up(const struct deployment *d, const char *relative)
 {
 	const struct reports *r = &plan->reports;
-	char base[PATH_MAX + sizeof("/" WORK_BASE)];
 	bool is_registered = false;
 
 	for (const struct reports_row *row = r->rows; row < r->rows + r->n;
@@ -170,9 +172,10 @@ static bool is_set_up(const struct deployment *d, const char *relative)
 			strcmp(row->registration.id, r->node.id) == 0 &&
 			strcmp(row->directory, d->directory) == 0;
 	}
-	(void)snprintf(base, sizeof(base), "%s/" WORK_BASE, d->work);
-	return is_registered && access(d->directory, F_OK) == 0 &&
-	       list_load(base).origin == stage_origin(&r->node, relative);
+	return is_registered && !deploy_unit_is_off(d->directory) &&
+	       access(d->directory, F_OK) == 0 && chdir(d->work) == 0 &&
+	       !work_has(WORK_EDIT) && !work_has(WORK_RELOAD) &&
+	       list_load(WORK_BASE).origin == stage_origin(&r->node, relative);
 }
 
 /* A step that fails unless the copy may be added, or needs no change. */

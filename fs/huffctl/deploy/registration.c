@@ -89,7 +89,6 @@ void registration_decode(int dir, const char *name, json_t *json,
 		return;
 	}
 	out->revision = intact_revision(dir, name);
-	out->is_intact = out->revision != 0;
 	out->has_arguments = copy_text(out->check, check) &&
 			     copy_text(out->reload, reload) &&
 			     copy_text(out->service, service);

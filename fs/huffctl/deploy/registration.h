@@ -16,9 +16,11 @@
 struct registration {
 	char id[REPORT_WORD_MAX];   /* Of its member. */
 	char name[REPORT_WORD_MAX]; /* Safe for a terminal; "" if unknown. */
+	/*
+	 * 0 unless it is intact: root has written it, and since then not even
+	 * its mode has changed.
+	 */
 	uint64_t revision;
-	/* Root has written it, and since then not even its mode has changed. */
-	bool is_intact;
 	bool has_arguments; /* The fields below are valid, but not checked. */
 	char check[PATH_MAX];
 	char reload[PATH_MAX];

@@ -39,6 +39,9 @@ int deploy_unit_start(const struct deploy_unit *unit, struct err *err);
 void deploy_unit_stop(const char *directory);   /* Also disables it. */
 void deploy_unit_forget(const char *directory); /* Deletes the file. */
 
+/* Returns true if the machine has the unit, and it is disabled or stopped. */
+bool deploy_unit_is_off(const char *directory);
+
 bool deploy_unit_exists(const char *directory); /* Checks for its file. */
 
 /* Returns true if the directory has a valid file with other options. */
@@ -54,6 +57,3 @@ bool deploy_unit_source(const char *directory, char out[PATH_MAX]);
 int deploy_unit_each(const char *mount,
 		     void (*visit)(const struct deploy_unit *unit, void *ctx),
 		     void *ctx, struct err *err);
-
-/* Returns the command that adds the deployment. Owns: the caller frees it. */
-char *deploy_unit_command(const struct deploy_unit *unit);

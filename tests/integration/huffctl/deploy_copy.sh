@@ -181,8 +181,18 @@ itself() {
 	check "that copy has the new file" holds "$LOCAL/app/config" 2
 }
 
+failed_reload() {
+	must "a reload refuses a file" eval 'add_from_one app --reload "! grep fatal config || test -e $WORK/mended" &&
+		new_machine && copy --yes one && limit rm "$REPORTS"/* && echo fatal >"$M1/app/config"'
+	check "a copy whose reload fails gives the status 1" exits_with 1 "taken back" copy --yes two
+	check "a repeated copy does not call that deployed" exits_with 1 "taken back" copy --yes two
+	: >"$WORK/mended"
+	check "a copy succeeds once the cause is gone" copy --yes two
+	check "the edit is then deployed" holds "$LOCAL/app/config" fatal
+}
+
 must "two nodes start" eval 'init_node 1 && name_node 1 one && join_node 2 && name_node 2 two'
-[ $# != 0 ] || set -- arguments choices trust checks secrets itself former
+[ $# != 0 ] || set -- arguments choices trust checks secrets itself failed_reload former
 for name; do
 	"$name"
 	must "the scenario leaves nothing" eval 'new_machine && limit rm -rf "$REPORTS"'

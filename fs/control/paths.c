@@ -109,6 +109,6 @@ bool paths_find_link(struct store *store, const struct event *event,
 			return !had_one_name(store, event);
 		}
 	}
-	(void)strcpy(out, ".");
+	(void)stpcpy(out, ".");
 	return n < 0 || n > PATHS_LINKS_MAX || *budget <= 0;
 }

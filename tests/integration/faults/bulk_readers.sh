@@ -12,9 +12,10 @@ READERS=8
 
 # The restart moves the values to the disk. The reads after it cache all but them.
 prepare() {
-	start_node && in_shell sh 'mkdir "$1" && for i in $(seq 20); do
+	start_node --disk-reserve 1MiB && in_shell sh 'mkdir "$1" && for i in $(seq 20); do
 		head -c 100K /dev/urandom >"$1/$i" || exit
-	done' "$MNT/tree" && ctl get -q -r "$MNT/tree" >"$WORK/expected" && restart_node &&
+	done' "$MNT/tree" && ctl get -q -r "$MNT/tree" >"$WORK/expected" &&
+		restart_node --disk-reserve 1MiB &&
 		limit ls -l "$MNT/tree" && in_shell sh 'mkdir "$1" && echo 1 >"$1/key"' "$MNT/small" &&
 		ctl get -r "$MNT/small"
 }

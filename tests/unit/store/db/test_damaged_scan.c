@@ -14,13 +14,14 @@
 enum {
 	TABLES = 4, /* In the lower level, for each kind of key. */
 	TABLE_KEYS = 24,
-	KEYS = TABLES * TABLE_KEYS,
 	VALUE_BYTES = 3000,
 	STRIDE = 2000, /* Less than a block. */
 };
 
+enum : uint8_t { KEYS = TABLES * TABLE_KEYS };
+
 /* The first bytes of keys. */
-enum { PLAIN = 1, RANGED = 2 };
+enum : uint8_t { PLAIN = 1, RANGED = 2 };
 
 struct fixture {
 	char dir[TEMPDIR_MAX];

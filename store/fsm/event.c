@@ -138,6 +138,7 @@ int event_report(struct delta *delta, enum event_op op,
 		.revision = delta->state.revision + 1,
 		.origin = delta->origin,
 		.op = op,
+		.has_one_name = inode->attr.nlink == 1,
 		.type = inode->attr.mode & S_IFMT,
 	};
 	struct position at = {.ino = inode->attr.ino};

@@ -101,5 +101,6 @@ prefix_of() {
 	:
 }
 check "a read-only mount starts without the setting" start -o ro
+check "it logs that it raises no events" has_logged "inotify-off .*read-only" 2
 check "the nodes stop" stop_cluster
 finish

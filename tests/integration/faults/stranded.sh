@@ -93,7 +93,8 @@ run_in pinned late 'echo waiting; until [ -e "$WORK/go" ]; do sleep 0.05; done
 must "a sandbox will start a watch later" job_says pinned-late waiting
 check "doctor finds no dead mount beside a node that has not restarted" is "" dead_mounts
 
-must "the node stops" eval 'kill -s "$SIGNAL" "$NODE_PID" && ends_with 0'
+must "the node stops" kill -s "$SIGNAL" "$NODE_PID"
+must "it exits" ends_with 0
 for where in $RETURNING; do
 	must "the watch in $where has noticed" job_says "$where-watch" offline
 done

@@ -12,7 +12,7 @@ documented() (
 	/^```/ { in_block = !in_block; n += in_section && in_block; next }
 	!in_block && sub(/^#+ /, "") { in_section = $0 == heading }
 	in_section && in_block && n == wanted { print; found = 1 }
-	END { exit !found }' install.md operate/*.md recipes/*.md "${DOCS%/*}/CHANGELOG.md" \
+	END { exit !found }' install.md operate/*.md recipes/*.md \
 		use/deploy.md use/import.md use/library.md use/lock.md use/mirror.md use/watching.md \
 		use/history.md use/keys.md use/systemd.md
 )

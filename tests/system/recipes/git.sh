@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Follows docs/recipes/git.md, and the changelog's step for its secrets.
+# Follows docs/recipes/git.md, and the upgrade's step for its secrets.
 
 . "$(dirname "$0")/../../integration/lib/lib.sh"
 . "$(dirname "$0")/recipe_lib.sh"
@@ -60,10 +60,10 @@ must "nginx serves the files, and a deployment of them" on_all serve_site
 must "the hook has the umask that release 0.15.0 advised for secrets" in_home 1 \
 	'cd /mnt/kv/site.git; sed -i s/=022/=077/ hooks/post-receive; hooks/post-receive'
 check "nginx cannot read the files with that umask" on_all answers 403
-check "the changelog's step runs" follow_docs 1 "Keep the files from git private"
-check "nginx serves the files after the changelog's step" on_all answers 200
-check "other accounts cannot read the files after the changelog's step" on_all is_private
-check "the changelog's step runs again" follow_docs 2 "Keep the files from git private"
+check "the upgrade's step runs" follow_docs 1 "Keep the files from git private"
+check "nginx serves the files after the upgrade's step" on_all answers 200
+check "other accounts cannot read the files after the upgrade's step" on_all is_private
+check "the upgrade's step runs again" follow_docs 2 "Keep the files from git private"
 must "the directory is open, as without that advice" on 1 install -d -m 755 -g root /mnt/kv/site
 check "the recipe closes the directory" follow_docs 1 "Create the repository" 2
 must "a page is added" in_home 1 'cd site; echo secret >new.html; git add .; git commit -qm "Add a secret"

@@ -313,7 +313,7 @@ follow_nftables_notes() {
 	must "nftables is deployed as in release 0.15.0" on_all add_old_nftables
 	check "nftables: add names a table that no reload resets" \
 		fails_with "no reload resets table inet web" add_service 1 nftables 2
-	check "nftables: each machine follows the changelog" on_all follow_docs "Reset another table of nftables"
+	check "nftables: each machine follows the upgrade's step" on_all follow_docs "Reset another table of nftables"
 	check "nftables: add accepts a table that a reload resets" on_all add_service nftables 2
 	survives "nftables with another table" file 1 "no member can connect" \
 		nftables/web.nft "$(rules 8704 | sed s/shared/web/)"

@@ -38,7 +38,8 @@
  * These are lost:
  *
  *   views of the store   read views and listings go on as when they expire;
- *                        a descriptor of .snapshot or .rev gets ESTALE
+ *                        a descriptor of .snapshot, .rev or .ctl/tree gets
+ *                        ESTALE
  *   hints and shortcuts  barrier_reuse.h, retries.h, surplus.h, fs/proc, the
  *                        last LOOKUPs of generation.h, root_local_until_ms,
  *                        open_order.h, refusals.h, the calls of failed_walks.h,

@@ -30,7 +30,7 @@
  * Runs the step, at once or on the work queue, when this node holds the claims
  * of all files that r's caller has mapped.
  * Errors: -ESTALE, or -EIO without a handle, one of them is lost; -EROFS;
- * -ENOLCK; -ENOMEM.
+ * -ENOLCK.
  */
 void claimed_admit(struct request *r, request_step step);
 

@@ -6,7 +6,7 @@
  *    writer   group commit   writes everything queued and syncs once
  *    writer   durable_cb     reports the entries as durable
  *
- * The writer is the log's own thread, or a thread that called log_claim().
+ * The writer is the log's own thread, or a thread that called log_borrow().
  *
  * An entry that was reported durable is never lost silently. After a crash,
  * log_open() discards a torn tail only if it cannot have been reported. Any
@@ -62,7 +62,7 @@ struct log_config {
 	/*
 	 * Optional. Called after each group commit and its durable_cb, on the
 	 * same thread but with no lock held, so it may call into the log.
-	 * log_run_claimed() does no I/O after this callback, so any work that
+	 * log_run_borrowed() does no I/O after this callback, so any work that
 	 * the callback leaves to the calling thread does not wait for the disk.
 	 */
 	void (*after_durable_cb)(void *ctx);
@@ -131,14 +131,14 @@ uint64_t log_append(struct log *log, struct entry *const *entries,
 		    size_t n) ON_LOOP;
 
 /*
- * Reserves the role of the writer for the calling thread, which saves waking
+ * Borrows the role of the writer for the calling thread, which saves waking
  * the writer thread. Returns false if the writer thread has work, or another
- * thread has the role. After true, the caller must call log_run_claimed() soon
- * and unconditionally, because log_close() waits for it. log_run_claimed()
+ * thread has the role. After true, the caller must call log_run_borrowed() soon
+ * and unconditionally, because log_close() waits for it. log_run_borrowed()
  * performs one group commit, with its callbacks, and may block for any time.
  */
-bool log_claim(struct log *log) ANY_THREAD;
-void log_run_claimed(struct log *log) OFF_LOOP;
+bool log_borrow(struct log *log) ANY_THREAD;
+void log_run_borrowed(struct log *log) OFF_LOOP;
 
 /* Returns the number of bytes that are appended but not yet durable. */
 size_t log_queued_bytes(const struct log *log) ANY_THREAD;

@@ -6,7 +6,7 @@
  * once. It then updates the synced file (synced.h) and the index, calls
  * durable_cb, and removes compacted segments. After IDLE_MS without work it
  * appends one MARK record. The writer is a role: the writer thread has it, or a
- * thread that called log_claim().
+ * thread that called log_borrow().
  *
  * The preparer keeps a zero-filled spare segment ready, unless a compacted
  * segment is about to be recycled. It thereby detects a full disk before the
@@ -366,7 +366,7 @@ static int remove_compacted(struct log *log) ON_LOG_WRITER
 }
 
 /*
- * Waits for a spare and claims it. On a full disk, recycling the oldest segment
+ * Waits for a spare and takes it. On a full disk, recycling the oldest segment
  * may be the only way to get one, so compactions that are queued after the
  * current entries are carried out first.
  */
@@ -654,18 +654,18 @@ static void end_writing(struct log *log, int rv) ON_LOG_WRITER
 	mutex_unlock(&log->lock);
 }
 
-bool log_claim(struct log *log)
+bool log_borrow(struct log *log)
 {
-	bool claimed;
+	bool borrowed;
 
 	mutex_lock(&log->lock);
-	claimed = !log->writing && !is_work_due(log);
-	log->writing = log->writing || claimed;
+	borrowed = !log->writing && !is_work_due(log);
+	log->writing = log->writing || borrowed;
 	mutex_unlock(&log->lock);
-	return claimed;
+	return borrowed;
 }
 
-void log_run_claimed(struct log *log)
+void log_run_borrowed(struct log *log)
 {
 	const struct thread_role *role = thread_role();
 

@@ -159,8 +159,8 @@ struct replica {
 	/* A lone voter reads locally once it has applied this; or 0. */
 	uint64_t local_reads_at;
 
-	/* Owned by the log writer: it has claimed the applier. */
-	bool applier_claimed;
+	/* Owned by the log writer: it has borrowed the applier. */
+	bool applier_borrowed;
 
 	/* Owned by the apply thread: the cluster version of the last entry. */
 	unsigned applied_version;

@@ -11,8 +11,8 @@
  * 2. It compares the owner's locks in the store with the list, and unlocks or
  *    downgrades the excess, one range at a time.
  *
- * A trim must not undo a later grant. Each lock request therefore "claims" its
- * range while it is in flight, and a trim spares claimed ranges. A new request
+ * A trim must not undo a later grant. Each lock request therefore reserves its
+ * range while it is in flight, and a trim spares reserved ranges. A new request
  * waits for a trim that is already in flight.
  *
  * A failed request that waited for a shared lock stays queued until its cancel
@@ -33,8 +33,8 @@ struct trims {
 	const struct shares *shares;
 
 	/*
-	 * Pauses trimming after a reload, until the restored requests have made
-	 * their claims.
+	 * Pauses trimming after a reload, until the restored requests have
+	 * reserved their ranges.
 	 */
 	atomic_bool is_paused;
 	atomic_bool is_settling; /* Step 1 is in flight. */
@@ -43,24 +43,25 @@ struct trims {
 	_Atomic uint64_t due_ms;
 };
 
-/* The claim of one lock request, embedded in it. The fields are private. */
-struct lock_claim {
-	struct lock_claim *prev;
-	struct lock_claim *next;
+/* The range of one lock request, embedded in it. The fields are private. */
+struct lock_reservation {
+	struct lock_reservation *prev;
+	struct lock_reservation *next;
 	struct request *r;
 	request_step step;
 	bool awaits_trim;
 };
 
 /*
- * Claims the range of r's command until trim_unclaim(). Calls step(r, 0) when r
- * may propose it, or step(r, -EROFS) if a trim or cancel got no answer.
+ * Reserves the range of r's command until trim_unreserve(). Calls step(r, 0)
+ * when r may propose it, or step(r, -EROFS) if a trim or cancel got no answer.
  */
-void trim_claim(struct trims *trims, struct lock_owner *owner,
-		struct lock_claim *claim, struct request *r, request_step step);
-/* Call it after lock_owner_note(). Accepts a zeroed claim. */
-void trim_unclaim(struct trims *trims, struct lock_owner *owner,
-		  struct lock_claim *claim);
+void trim_reserve(struct trims *trims, struct lock_owner *owner,
+		  struct lock_reservation *reservation, struct request *r,
+		  request_step step);
+/* Call it after lock_owner_note(). Accepts a zeroed reservation. */
+void trim_unreserve(struct trims *trims, struct lock_owner *owner,
+		    struct lock_reservation *reservation);
 
 /*
  * Call this for a LOCK that was submitted and has no known result. If it may

@@ -2,7 +2,7 @@
  * The apply thread and its queue of committed entries.
  *
  * One thread at a time is `busy`: the apply thread, or a thread that called
- * applier_claim(). It takes the whole queue at once, which keeps lock
+ * applier_borrow(). It takes the whole queue at once, which keeps lock
  * contention low, and checks for new entries before it clears the flag. While
  * there are orphan inodes, the apply thread also wakes on a timer to sweep
  * them. After a fault, queued entries are released without being applied.
@@ -119,11 +119,11 @@ static void sweep(struct applier *applier) ON_APPLY
 
 /*
  * Applies the entries, or only sweeps if there are none. A due sweep may be
- * slow, so a thread that has `claimed` the applier leaves the sweep to the
+ * slow, so a thread that has `borrowed` the applier leaves the sweep to the
  * apply thread.
  */
 static void work(struct applier *applier, struct queued *queued,
-		 bool claimed) ON_APPLY
+		 bool borrowed) ON_APPLY
 {
 	struct queued *next;
 
@@ -137,7 +137,7 @@ static void work(struct applier *applier, struct queued *queued,
 				       entry_bytes(queued->entry));
 		entry_unref(queued->entry);
 		free(queued);
-		if (!claimed || applier->sweep_ms == 0 ||
+		if (!borrowed || applier->sweep_ms == 0 ||
 		    applier->sweep_ms > clock_ms()) {
 			sweep(applier);
 		}
@@ -189,15 +189,15 @@ static void *applier_run(void *arg)
 
 /* ---- Applying on another thread ---------------------------------------- */
 
-bool applier_claim(struct applier *applier)
+bool applier_borrow(struct applier *applier)
 {
-	bool claimed;
+	bool borrowed;
 
 	mutex_lock(&applier->lock);
-	claimed = !applier->busy;
+	borrowed = !applier->busy;
 	applier->busy = true;
 	mutex_unlock(&applier->lock);
-	return claimed;
+	return borrowed;
 }
 
 /* Returns whether the apply thread has work before its next wake-up. */
@@ -209,13 +209,13 @@ static bool has_work_due(const struct applier *applier) REQUIRES(applier->lock)
 		 applier->sweep_ms < applier->sleeps_until_ms));
 }
 
-void applier_run_claimed(struct applier *applier)
+void applier_run_borrowed(struct applier *applier)
 {
 	const struct thread_role *role = thread_role();
 	struct queued *queued = NULL;
 
 	mutex_lock(&applier->lock);
-	if (applier_queued_bytes(applier) <= APPLIER_CLAIM_BYTES_MAX) {
+	if (applier_queued_bytes(applier) <= APPLIER_BORROW_BYTES_MAX) {
 		queued = take(applier);
 	}
 	mutex_unlock(&applier->lock);

@@ -8,7 +8,7 @@
  *   apply thread   store_sweep()    between entries, and on a timer
  *
  * To save a thread switch, another thread can apply entries itself after
- * applier_claim(). "The apply thread", here and elsewhere, includes such a
+ * applier_borrow(). "The apply thread", here and elsewhere, includes such a
  * thread.
  */
 #pragma once
@@ -20,8 +20,8 @@ struct applier;
 
 enum {
 	APPLIER_QUEUE_BYTES_MAX = 64 * 1024 * 1024,
-	/* A claiming thread leaves a longer queue to the apply thread. */
-	APPLIER_CLAIM_BYTES_MAX = 64 * 1024,
+	/* A borrowing thread leaves a longer queue to the apply thread. */
+	APPLIER_BORROW_BYTES_MAX = 64 * 1024,
 };
 
 struct applier_config {
@@ -51,12 +51,12 @@ int applier_open(struct applier **out, const struct applier_config *config);
 void applier_push(struct applier *applier, struct entry *entry);
 
 /*
- * Reserves the applier for the calling thread, or returns false if another
- * thread is applying. After true, the caller must call applier_run_claimed()
+ * Borrows the applier for the calling thread, or returns false if another
+ * thread is applying. After true, the caller must call applier_run_borrowed()
  * soon and unconditionally, because applier_close() waits for it.
  */
-bool applier_claim(struct applier *applier) ANY_THREAD;
-void applier_run_claimed(struct applier *applier) OFF_LOOP;
+bool applier_borrow(struct applier *applier) ANY_THREAD;
+void applier_run_borrowed(struct applier *applier) OFF_LOOP;
 
 /* Returns the size of the entries pushed and not yet applied. Thread: any. */
 size_t applier_queued_bytes(const struct applier *applier);

@@ -132,7 +132,7 @@ static int has_expired(struct history *h, struct age_limit age)
  * named point needed them. With it on, they are the blocks of a removed file
  * that was closed just as a scan passed its removal.
  */
-static bool claim_purge(struct history *h, const struct budget *b)
+static bool take_due_purge(struct history *h, const struct budget *b)
 {
 	struct store_history *history = &h->store->history;
 	const bool is_on = budget_is_on(h);
@@ -385,8 +385,8 @@ static bool record_loss(struct prune *p, const struct budget *b)
  * Returns 1 if something other than the size calls for a scan, or 0. The caller
  * must then scan, because a periodic scan counts as done.
  */
-static int claim_scan(struct history *h, struct age_limit age,
-		      const struct budget *b)
+static int take_due_scan(struct history *h, struct age_limit age,
+			 const struct budget *b)
 {
 	struct load l;
 
@@ -397,7 +397,7 @@ static int claim_scan(struct history *h, struct age_limit age,
 	if (l.fault != 0) {
 		return l.fault;
 	}
-	if (h->kept.scan_stamp != scan_stamp(h) || claim_purge(h, b)) {
+	if (h->kept.scan_stamp != scan_stamp(h) || take_due_purge(h, b)) {
 		return 1;
 	}
 	/*
@@ -476,7 +476,7 @@ static int choose(struct prune *p)
 	}
 	p->needs_scan = record_loss(p, &b);
 	if (!p->needs_scan) {
-		rv = claim_scan(h, p->age, &b);
+		rv = take_due_scan(h, p->age, &b);
 		p->needs_scan = rv > 0;
 	}
 	if (rv < 0 || (!p->needs_scan && !is_full)) {

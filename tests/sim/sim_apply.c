@@ -155,12 +155,12 @@ static void apply_due(struct sim_event *event)
 }
 
 /* The simulated log writer never applies entries itself. */
-bool applier_claim(struct applier *)
+bool applier_borrow(struct applier *)
 {
 	return false;
 }
 
-void applier_run_claimed(struct applier *)
+void applier_run_borrowed(struct applier *)
 {
 }
 

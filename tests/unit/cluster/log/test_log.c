@@ -485,8 +485,8 @@ TEST(random_operations_lose_no_durable_entry, SYNCED_LOG_FIXTURE)
 	}
 }
 
-/* Claims the writer's role, once the writer thread has written its MARK. */
-static void claim_when_marked(struct log_fixture *f)
+/* Borrows the writer's role, once the writer thread has written its MARK. */
+static void borrow_when_marked(struct log_fixture *f)
 {
 	const uint64_t deadline_ms = clock_ms() + LOGS_DEADLINE_MS;
 	bool is_idle = false;
@@ -498,18 +498,18 @@ static void claim_when_marked(struct log_fixture *f)
 		is_idle = !f->log->writing && f->log->mark_ms == 0;
 		mutex_unlock(&f->log->lock);
 	}
-	assert_true(log_claim(f->log));
+	assert_true(log_borrow(f->log));
 	assert_true(f->log->marked);
 }
 
-TEST(a_claiming_thread_writes_the_log, SYNCED_LOG_FIXTURE)
+TEST(a_borrowing_thread_writes_the_log, SYNCED_LOG_FIXTURE)
 {
 	logs_open(f);
 	for (uint64_t index = 1; index <= 2; index++) {
-		claim_when_marked(f);
-		assert_false(log_claim(f->log));
+		borrow_when_marked(f);
+		assert_false(log_borrow(f->log));
 		logs_append(f, index, 1, 1, 100);
-		log_run_claimed(f->log);
+		log_run_borrowed(f->log);
 		assert_int_equal(f->durable_job, f->job);
 	}
 	logs_put(f, 3, 1, 1, 100); /* The writer thread takes over again. */
@@ -518,18 +518,18 @@ TEST(a_claiming_thread_writes_the_log, SYNCED_LOG_FIXTURE)
 }
 
 /* The calls of a group: its write, its sync, and the synced file's write. */
-TEST(a_failed_claimed_write_or_sync_ends_all_writing, SYNCED_LOG_FIXTURE)
+TEST(a_failed_borrowed_write_or_sync_ends_all_writing, SYNCED_LOG_FIXTURE)
 {
 	for (unsigned call = 1; call <= 3; call++) {
 		logs_open(f);
 		logs_wait_spare(f);
-		claim_when_marked(f);
+		borrow_when_marked(f);
 		logs_fail_only(call, EIO);
 		logs_append(f, 1, 1, 1, 100);
-		log_run_claimed(f->log);
+		log_run_borrowed(f->log);
 		logs_heal();
 		assert_int_equal(f->faults, 1);
-		assert_false(log_claim(f->log));
+		assert_false(log_borrow(f->log));
 		logs_append(f, 2, 1, 1, 100);
 		logs_close(f);
 		assert_int_equal(f->durable_job, 0);
@@ -560,10 +560,10 @@ TEST(no_io_follows_the_last_callback_of_a_group, SYNCED_LOG_FIXTURE)
 	for (uint64_t index = 1; index <= 300; index += 50) {
 		logs_put(f, index, 1, 50, 1000);
 	}
-	claim_when_marked(f);
+	borrow_when_marked(f);
 	assert_true(had_first_segment);
 	compact(f, 290);
-	log_run_claimed(f->log);
+	log_run_borrowed(f->log);
 	assert_false(had_first_segment);
 }
 
@@ -599,10 +599,10 @@ static size_t count_read(struct log_fixture *f, size_t max_bytes)
 TEST(a_read_ends_at_its_limit_but_returns_one_entry, LOG_FIXTURE)
 {
 	logs_open(f);
-	claim_when_marked(f); /* Keeps the entries in memory. */
+	borrow_when_marked(f); /* Keeps the entries in memory. */
 	logs_append(f, 1, 1, 3, 100);
 	assert_int_equal(count_read(f, 299), 2);
-	log_run_claimed(f->log);
+	log_run_borrowed(f->log);
 	assert_int_equal(count_read(f, 1), 1);
 	assert_int_equal(count_read(f, 299), 2);
 	assert_int_equal(count_read(f, 300), 3);

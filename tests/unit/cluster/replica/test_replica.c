@@ -356,7 +356,7 @@ static void await_idle_loop(struct node_fixture *f)
 	AWAIT(atomic_load(&f->node->loop.busy_thread) == NULL);
 }
 
-TEST(only_the_thread_that_has_claimed_the_log_writes_it, FIXTURE)
+TEST(only_the_thread_that_has_borrowed_the_log_writes_it, FIXTURE)
 {
 	struct log *log = f->node->replica.log;
 	static struct waiting w;
@@ -364,16 +364,16 @@ TEST(only_the_thread_that_has_claimed_the_log_writes_it, FIXTURE)
 
 	await_reservation(f);
 	await_idle_loop(f);
-	AWAIT(log_claim(log));
+	AWAIT(log_borrow(log));
 	(void)begin_proposal(f, &w);
 	await_idle_loop(f);
 	queued = log_queued_bytes(log);
-	log_run_claimed(log);
+	log_run_borrowed(log);
 	assert_int_not_equal(queued, 0);
 	assert_int_equal(await(&w), 0);
 }
 
-TEST(only_the_thread_that_has_claimed_the_applier_applies, FIXTURE)
+TEST(only_the_thread_that_has_borrowed_the_applier_applies, FIXTURE)
 {
 	struct replica *r = &f->node->replica;
 	static struct waiting w;
@@ -381,14 +381,14 @@ TEST(only_the_thread_that_has_claimed_the_applier_applies, FIXTURE)
 	uint64_t index;
 
 	await_reservation(f);
-	AWAIT(applier_claim(r->applier));
+	AWAIT(applier_borrow(r->applier));
 	index = begin_proposal(f, &w);
 	AWAIT(atomic_load(&r->commit) >= index);
-	AWAIT(log_claim(r->log)); /* Its writer may apply, too. */
-	log_run_claimed(r->log);
+	AWAIT(log_borrow(r->log)); /* Its writer may apply, too. */
+	log_run_borrowed(r->log);
 	await_idle_loop(f);
 	applied = store_applied_index(r->store);
-	applier_run_claimed(r->applier);
+	applier_run_borrowed(r->applier);
 	assert_true(applied < index);
 	assert_int_equal(await(&w), 0);
 }

@@ -163,12 +163,12 @@ TEST(closing_applies_what_is_queued, FIXTURE)
 	assert_int_equal(store_applied_index(w->f->store), w->f->index);
 }
 
-static void claim(struct watch *w)
+static void borrow(struct watch *w)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
 	/* The apply thread is still busy. */
-	while (!applier_claim(w->applier)) {
+	while (!applier_borrow(w->applier)) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
 	}
@@ -204,18 +204,18 @@ static void wait_until_deleted(struct watch *w)
 }
 
 /* The orphan must be swept although no further entry arrives. */
-static void assert_orphan_is_swept(struct watch *w, bool is_claimed)
+static void assert_orphan_is_swept(struct watch *w, bool is_borrowed)
 {
 	struct entry *entry = unlink_entry(w);
 	struct store_usage usage;
 
-	if (is_claimed) {
-		claim(w);
+	if (is_borrowed) {
+		borrow(w);
 	}
 	applier_push(w->applier, entry);
 	entry_unref(entry);
-	if (is_claimed) {
-		applier_run_claimed(w->applier);
+	if (is_borrowed) {
+		applier_run_borrowed(w->applier);
 	}
 	wait_for(w, w->f->index);
 	wait_until_deleted(w);
@@ -271,48 +271,48 @@ TEST(a_fault_is_reported_once_and_stops_applying, FIXTURE)
 	entry_unref(next);
 }
 
-/* ---- Claiming ---------------------------------------------------------- */
+/* ---- Borrowing --------------------------------------------------------- */
 
-TEST(the_claiming_thread_applies, FIXTURE)
+TEST(the_borrowing_thread_applies, FIXTURE)
 {
 	struct entry *entry = mkdir_entry(w, "d");
 
-	claim(w);
-	assert_false(applier_claim(w->applier));
+	borrow(w);
+	assert_false(applier_borrow(w->applier));
 	applier_push(w->applier, entry);
 	assert_int_equal(w->last_index, 0);
 	thread_become_log_writer();
-	applier_run_claimed(w->applier);
+	applier_run_borrowed(w->applier);
 	assert_ptr_equal(thread_role(), &thread_role_log_writer);
 	assert_int_equal(w->last_index, entry->index);
 	assert_true(pthread_equal(w->applied_by, pthread_self()));
 	entry_unref(entry);
 
 	entry = mkdir_entry(w, "e");
-	applier_push(w->applier, entry); /* Not claimed this time. */
+	applier_push(w->applier, entry); /* Not borrowed this time. */
 	wait_for(w, entry->index);
 	assert_false(pthread_equal(w->applied_by, pthread_self()));
 	entry_unref(entry);
 }
 
-/* A sweep may be slow, and the claiming thread has other work. */
-TEST(the_claiming_thread_does_not_sweep, FIXTURE)
+/* A sweep may be slow, and the borrowing thread has other work. */
+TEST(the_borrowing_thread_does_not_sweep, FIXTURE)
 {
 	struct entry *entry = unlink_entry(w);
 	uint64_t due_ms;
 
-	claim(w);
+	borrow(w);
 	applier_push(w->applier, entry);
 	entry_unref(entry);
-	applier_run_claimed(w->applier);
-	claim(w);
+	applier_run_borrowed(w->applier);
+	borrow(w);
 	due_ms = clock_ms() + STORE_ORPHAN_GRACE_MS;
 	while (clock_ms() <= due_ms) {
 		(void)poll(NULL, 0, 10);
 	}
 	entry = mkdir_entry(w, "d");
 	applier_push(w->applier, entry);
-	applier_run_claimed(w->applier);
+	applier_run_borrowed(w->applier);
 	assert_int_equal(w->last_index, entry->index);
 	entry_unref(entry);
 	wait_until_deleted(w);
@@ -332,18 +332,18 @@ static void *push_and_close(void *arg)
 	return NULL;
 }
 
-TEST(closing_waits_for_the_claiming_thread, FIXTURE)
+TEST(closing_waits_for_the_borrowing_thread, FIXTURE)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	pthread_t thread;
 
-	claim(w);
+	borrow(w);
 	assert_int_equal(thread_start(&thread, "close", push_and_close, w), 0);
 	while (applier_queued_bytes(w->applier) == 0) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
 	}
-	applier_run_claimed(w->applier);
+	applier_run_borrowed(w->applier);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	w->applier = NULL;
 	assert_int_equal(w->last_index, w->f->index);

@@ -2,7 +2,7 @@
  * .ctl/tree, with which root's tools read a whole directory in a few requests.
  * Other users must walk, so that the kernel decides their access.
  *
- * A request is a TREE_IOCTL (fs/config/tree_record.h). The READs that follow
+ * A request is a TREE_IOCTL (fs/ipc/tree_record.h). The READs that follow
  * return the records of its path and, in any order, of each name below it. A
  * further request replaces the last. No request takes a read barrier, so the
  * caller passes one first.

@@ -6,7 +6,7 @@
  *   start.
  * - Nobody asked the daemon to stop, and its exit status names no permanent
  *   error.
- * - No program held a lock, except under fs/config/lock_ioctl.h. Such a program
+ * - No program held a lock, except under fs/ipc/lock_ioctl.h. Such a program
  *   cannot be told that its lock is lost, so its service has to be restarted
  *   along with ours.
  * - The daemon is not in a crash loop.
@@ -31,9 +31,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fs/config/reload_socket.h"
 #include "fs/daemon/log_sink.h"
 #include "fs/daemon/reload.h"
+#include "fs/ipc/reload_socket.h"
 #include "fs/mount/keeper_link.h"
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"

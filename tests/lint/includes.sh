@@ -21,7 +21,7 @@ fs/huffctl/setup fs/huffctl/undo fs/huffctl/history fs/huffctl/files
 fs/huffctl/plan fs/huffctl/lock fs/huffctl/admin fs/huffctl/backup
 fs/huffctl/client fs/huffctl/offline
 fs/daemon fs/mount fs/control_ops fs/ops fs/lock fs/inotify fs/cache fs/file
-fs/request fs/syscall fs/saved fs/control fs/config fs/proc
+fs/request fs/syscall fs/saved fs/control fs/config fs/ipc fs/proc
 cluster/api cluster cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
 cluster/watch cluster/net cluster/log cluster/disk cluster/loop
@@ -50,7 +50,7 @@ violations() {
 	}
 	function needs_node() {
 		if ($1 ~ /^fs\/huffctl\//)
-			return $2 !~ /^(store|fs\/(huffctl|config|proc)|cluster\/(log|disk))\// &&
+			return $2 !~ /^(store|fs\/(huffctl|config|ipc|proc)|cluster\/(log|disk))\// &&
 			    $2 !~ /^cluster\/net\/(address|listen_address|token)\.h$/
 		if ($1 ~ /^cluster\/net\/wire\./)
 			return $2 !~ /^(store\/base\/|store\/format\/entry|cluster\/net\/wire)/
@@ -153,7 +153,7 @@ test_violations() {
 		'cluster/node/x.c fs/huffctl/x.h' 'fs/daemon/x.c fs/huffctl/x.h' \
 		'fs/control/x.c fs/huffctl/offline/x.h' \
 		'fs/huffctl/x.c fs/daemon/x.h' 'fs/huffctl/x.c fs/control/x.h' \
-		'fs/huffctl/main.c cluster/node/node.h'; do
+		'fs/huffctl/main.c cluster/node/node.h' 'fs/ipc/x.h fs/config/x.h'; do
 		[ -n "$(echo "$pair" | violations)" ] ||
 			fail "forbidden, but accepted: $pair"
 	done
@@ -164,7 +164,7 @@ test_violations() {
 		'tests/unit/x.c uv.h' 'cluster/node/x.c cluster/node/node_i.h' \
 		'fs/mount/x.c fs/ops/context.h' 'cluster/net/wire.c stdint.h' \
 		'fs/huffctl/admin/x.c fs/huffctl/x.h' 'fs/huffctl/x.c fs/config/x.h' \
-		'fs/huffctl/main.c store/fsck/fsck.h'; do
+		'fs/huffctl/main.c store/fsck/fsck.h' 'fs/huffctl/x.c fs/ipc/x.h'; do
 		[ -z "$(echo "$pair" | violations)" ] ||
 			fail "allowed, but refused: $pair"
 	done

@@ -9,12 +9,12 @@
 #include <unistd.h>
 
 #include "cluster/disk/dir_lock.h"
-#include "fs/config/reload_socket.h"
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/local.h"
 #include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/commands.h"
 #include "fs/huffctl/output.h"
+#include "fs/ipc/reload_socket.h"
 
 /* This exceeds a check plus a reload, with the default request timeout. */
 enum { RELOAD_TIMEOUT_S = 120 };

@@ -20,6 +20,8 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/control.h"
+#include "fs/ipc/event_filter.h"
+#include "fs/ipc/wait_xattr.h"
 #include "store/base/thread.h"
 #include "store/format/event_line.h"
 

@@ -8,7 +8,7 @@
 #include <limits.h>
 #include <stddef.h>
 
-#include "fs/config/tree_record.h"
+#include "fs/ipc/tree_record.h"
 
 #define TREE_FILE ".ctl/tree"
 

@@ -18,12 +18,12 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "fs/config/lock_ioctl.h"
 #include "fs/huffctl/client/below.h"
 #include "fs/huffctl/client/control.h"
 #include "fs/huffctl/client/mount.h"
 #include "fs/huffctl/client/path.h"
 #include "fs/huffctl/lock/record.h"
+#include "fs/ipc/lock_ioctl.h"
 #include "store/base/random.h"
 #include "store/base/thread.h"
 

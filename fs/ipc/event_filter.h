@@ -12,7 +12,14 @@
 
 #include "store/format/event.h"
 
-enum { EVENT_FILTER_PATHS_MAX = 3 };
+enum {
+	EVENT_FILTER_PATHS_MAX = 3,
+	/* .ctl/events keeps this many events on each side of a wanted one. */
+	EVENT_FILTER_CONTEXT = 2048,
+};
+
+/* The OP of the notice with which .ctl/watch reports the omitted events. */
+#define EVENT_LINE_SKIPPED "skipped"
 
 struct event_filter {
 	uint64_t whole_to; /* .ctl/events omits no event up to this revision. */

@@ -539,17 +539,28 @@ def a_lock_refreshes_a_file_that_two_nodes_have_created(a, b):
 
 
 def programs_that_create_the_file_at_once_see_each_other(a, b):
-    fds = [opened(mount + "/created") for mount in (a, b)]
+    # A plain O_RDWR creates at once, so that a database's file never becomes an alias.
+    fds = [opened(mount + "/plain") for mount in (a, b)]
+    inodes = [os.fstat(fd).st_ino for fd in fds]
+    for fd in fds:
+        os.ftruncate(fd, 8)
+    equal(inodes, [os.stat(a + "/plain").st_ino] * 2)
+
+    fds = [os.open(mount + "/created", os.O_RDWR | os.O_CREAT | os.O_TRUNC) for mount in (a, b)]
     for fd in fds:
         os.ftruncate(fd, 8)
     fds += [opened(mount + "/created") for mount in (a, b)]
     users = [(fd, mmap.mmap(fd, 8, prot=mmap.PROT_READ)) for fd in fds]
-    for _ in range(5):
-        for fd, pages in users:
-            lock(fd, "flock", "exclusive")
-            os.pwrite(fd, bytes([pages[0] + 1]), 0)
-            lock(fd, "flock", "unlock")
-    equal(counter(a + "/created"), 20)
+    # O_TRUNC defers the creates, so the second descriptor is an alias. Each pair has a turn
+    # without the others' writes, which would refresh the reader's page too.
+    for value, ((reader, pages), (writer, _)) in enumerate(itertools.permutations(users, 2), 1):
+        lock(reader, "flock", "shared")
+        equal(pages[0], value - 1)
+        lock(reader, "flock", "unlock")
+        os.pwrite(writer, bytes([value]), 0)
+        lock(reader, "flock", "shared")
+        equal(pages[0], value)
+        lock(reader, "flock", "unlock")
 
 
 def a_copy_ignores_the_stat_of_another_program(a, b):

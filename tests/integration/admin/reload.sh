@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Tests what programs keep across a reload, and that the kernel's caches follow
-# changes after a crash. lib/continuity.py has the cases.
+# changes after a crash. continuity.py has the cases.
 #
 # Usage: reload.sh [slow]    slow: also the cases that wait for a timeout
 
@@ -11,7 +11,7 @@ need_fuse
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 . "$(dirname "$0")/../lib/keeper_lib.sh"
 
-CONTINUITY=$(dirname "$0")/../lib/continuity.py
+CONTINUITY=$(dirname "$0")/continuity.py
 NODE_OPTIONS="$RELAXED_OPTIONS --keep-mount --session-timeout 120s"
 
 start() {

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Reloads a node while open files have a deferred change in each state that can last.
-# lib/reload_deferred.py has the cases.
+# reload_deferred.py has the cases.
 #
 # Usage: reload_deferred.sh [RELEASE]    the first daemon is of this release
 
@@ -21,7 +21,7 @@ fi
 must "two nodes start" start_cluster 2 --keep-mount --max-value-bytes 64K
 install_program "$BUILT"
 check "each deferred change ends after a reload as it does without one" \
-	limit python3 "$(dirname "$0")/../lib/reload_deferred.py" "$WORK/m2" "$WORK/m1" \
+	limit python3 "$(dirname "$0")/reload_deferred.py" "$WORK/m2" "$WORK/m1" \
 	"$HUFFCTL" reload "$(pid_of 2)"
 check "the nodes stop" stop_cluster
 finish

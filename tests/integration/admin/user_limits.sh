@@ -42,7 +42,7 @@ take() {
 	error=$2
 	shift 2
 	: >"$WORK/taken"
-	python3 "$(dirname "$0")/../lib/take_all.py" "$resource" "$MNT" "$@" \
+	python3 "$(dirname "$0")/take_all.py" "$resource" "$MNT" "$@" \
 		>"$WORK/taken" &
 	taker=$!
 	TAKERS="$TAKERS $taker"

@@ -12,7 +12,7 @@
 . "$(dirname "$0")/../lib/inotify_lib.sh"
 
 [ "$(id -u)" = 0 ] || skip_all "fanotify and namespaces need root"
-ADD_WATCH=$(dirname "$0")/../lib/add_watch.py
+ADD_WATCH=$(dirname "$0")/add_watch.py
 export TIME_FACTOR
 if [ "${1:-}" = released ]; then
 	select_release "$2"

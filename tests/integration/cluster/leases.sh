@@ -19,7 +19,7 @@ TIMED=${1:-}
 KEY=$WORK/m3/leased
 
 leases() {
-	limit python3 "$(dirname "$0")/../lib/leases.py" "$@"
+	limit python3 "$(dirname "$0")/leases.py" "$@"
 }
 
 # put I VALUE: writes the key through node I.

@@ -16,12 +16,12 @@ chmod 755 "$WORK"
 
 # race CREATOR RENAMER
 race() {
-	limit python3 "$(dirname "$0")/../lib/sticky.py" "$WORK/m1/sticky" "$DIR" "$ROUNDS" "$@"
+	limit python3 "$(dirname "$0")/sticky.py" "$WORK/m1/sticky" "$DIR" "$ROUNDS" "$@"
 }
 
 # creates SCENARIO [ARGUMENT...]
 creates() {
-	limit python3 -B "$(dirname "$0")/../lib/sticky_creates.py" "$DIR" "$WORK/m1/sticky" "$@"
+	limit python3 -B "$(dirname "$0")/sticky_creates.py" "$DIR" "$WORK/m1/sticky" "$@"
 }
 
 # replaces UID [OPTION...]: that user renames a file over one of user 1. The options

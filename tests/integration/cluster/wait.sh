@@ -15,7 +15,7 @@ chmod 755 "$WORK"
 M2=$WORK/m2
 
 wait_case() {
-	limit python3 "$(dirname "$0")/../lib/wait.py" "$1" "$M2" "$WORK/m1"
+	limit python3 "$(dirname "$0")/wait.py" "$1" "$M2" "$WORK/m1"
 }
 
 watchers() {
@@ -58,7 +58,7 @@ check "a reload ends the wait with the newest revision" prints reloaded "^$(limi
 check "after a reload, a wait finds earlier changes in the history" wait_case history
 if [ "${1:-}" = slow ]; then
 	must "the history grows" eval 'wait_case many_events && ctl_on 2 reload'
-	background burst python3 "$(dirname "$0")/../lib/wait.py" burst "$M2" "$WORK/m1" "$AFTER"
+	background burst python3 "$(dirname "$0")/wait.py" burst "$M2" "$WORK/m1" "$AFTER"
 	must "many waits read the history" prints burst started
 	check "a reload succeeds beside them" ctl_on 2 reload
 	must "the waits end" ends_on burst KILL 137

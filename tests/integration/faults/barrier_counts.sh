@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Checks by the node's metrics that a call passes a read barrier, where
-# cut_off_reads.sh cannot provoke an old answer. lib/barrier_counts.py has the calls.
+# cut_off_reads.sh cannot provoke an old answer. barrier_counts.py has the calls.
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -10,7 +10,7 @@ need_fuse
 
 # asks_quorum I CALL
 asks_quorum() {
-	limit python3 "$(dirname "$0")/../lib/barrier_counts.py" "$WORK/m$1" "$2"
+	limit python3 "$(dirname "$0")/barrier_counts.py" "$WORK/m$1" "$2"
 }
 
 # With cached attributes, a permission check adds no barrier to the count.

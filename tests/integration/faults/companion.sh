@@ -27,7 +27,7 @@ prefix_of() {
 
 # run NODE SCENARIO: runs a scenario of companion.py.
 run() {
-	timeout 150 python3 "$(dirname "$0")/../lib/companion.py" "$WORK" "$@" \
+	timeout 150 python3 "$(dirname "$0")/companion.py" "$WORK" "$@" \
 		>"$WORK/figures"
 }
 

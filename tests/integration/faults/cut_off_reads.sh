@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Checks that no kind of read gives an old answer on a node that is cut off.
-# lib/cut_off_reads.py has the table of reads, and describes the steps.
+# cut_off_reads.py has the table of reads, and describes the steps.
 #
 # Usage: cut_off_reads.sh [OPTION...]      OPTION: for the node that is cut off
 
@@ -23,7 +23,7 @@ must "two nodes start" start_cluster 2
 must "a third node joins" join_node 3 --election-timeout 1s --heartbeat-interval 100ms "$@"
 must "the nodes connect" all_connected 1 2 3
 
-background readers python3 -u "$(dirname "$0")/../lib/cut_off_reads.py" \
+background readers python3 -u "$(dirname "$0")/cut_off_reads.py" \
 	"$WORK/m3" "$WORK/m1" "$WORK" "$@"
 must "node 3 opens the files" reaches opened
 must "node 3 is cut off" alone 3

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Runs LMDB, tdb, Berkeley DB and SQLite's WAL mode through each fault of their node.
-# No reported commit may be lost. lib/database_faults.py has the matrix.
+# No reported commit may be lost. database_faults.py has the matrix.
 #
 # Usage: databases.sh [PATTERN [OPTION...]]
 #   PATTERN  selects cells by name, as outage.killed_here.lmdb_odd, ^pause or tdb$ do
@@ -60,6 +60,6 @@ fault_kept_mount() {
 	fault_is_over
 }
 
-run_cells /usr/bin/python3 "$(dirname "$0")/../lib/database_faults.py" "$PATTERN"
+run_cells /usr/bin/python3 "$(dirname "$0")/database_faults.py" "$PATTERN"
 check_net_gone
 finish

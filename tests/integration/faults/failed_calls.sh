@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Checks that no failed system call and no killed child makes import, revert, undo or get
-# exit with 0 after a wrong result; see lib/failed_calls.py for the scenarios.
+# exit with 0 after a wrong result; see failed_calls.py for the scenarios.
 #
 # Usage: failed_calls.sh FAULT[,FAULT] SCENARIO...      FAULT: error or kill
 
@@ -18,7 +18,7 @@ must "the node starts" start_node
 for scenario; do
 	for fault in $FAULTS; do
 		check "$scenario is right or fails after each $fault" \
-			limit python3 -B "$(dirname "$0")/../lib/failed_calls.py" "$MNT" "$WORK" "$scenario" "$fault"
+			limit python3 -B "$(dirname "$0")/failed_calls.py" "$MNT" "$WORK" "$scenario" "$fault"
 		tail -n 1 "$OUTPUT" | sed 's/^/# /'
 	done
 done

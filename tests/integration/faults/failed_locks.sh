@@ -18,7 +18,7 @@ NODE_OPTIONS="--request-timeout 4s --election-timeout 3000ms --keep-mount
 # fail_on I BREAK MEND [few]: runs the cases on node I.
 fail_on() {
 	dir=$(limit mktemp -d "$WORK/m$1/XXXXXX") &&
-		timeout -k 1 90 python3 -B "$(dirname "$0")/../lib/failed_locks.py" \
+		timeout -k 1 90 python3 -B "$(dirname "$0")/failed_locks.py" \
 			"$dir" "$WORK/m3/${dir##*/}" "$2" \
 			"$3 && until touch $dir; do sleep 0.1; done" "${4:-}"
 }

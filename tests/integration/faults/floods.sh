@@ -13,9 +13,9 @@ NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token"
 HTTP_PORT=$(http_address_of 1 | cut -d: -f2)
 FLOODS=
 
-# flood PORT COUNT HEX: starts lib/flood.py.
+# flood PORT COUNT HEX: starts flood.py.
 flood() {
-	python3 "$(dirname "$0")/../lib/flood.py" "$@" >"$WORK/flood$1.$3" 2>&1 &
+	python3 "$(dirname "$0")/flood.py" "$@" >"$WORK/flood$1.$3" 2>&1 &
 	track_pid "$!"
 	FLOODS="$FLOODS $!"
 	poll grep -q flooding "$WORK/flood$1.$3"

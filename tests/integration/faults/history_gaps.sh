@@ -3,7 +3,7 @@
 # Checks that no repeated change pushes an earlier removal out of the history,
 # and that the gaps which it leaves are reported.
 #
-# Usage: history_gaps.sh COUNT HISTORY_BYTES [KIND...]    see lib/repeat.py
+# Usage: history_gaps.sh COUNT HISTORY_BYTES [KIND...]    see repeat.py
 
 TEST_TIMEOUT=${TEST_TIMEOUT:-1800}
 . "$(dirname "$0")/../lib/lib.sh"
@@ -47,7 +47,7 @@ must "their service starts again" in_shell sh 'mkdir "$1" && echo 0 >"$1/state"'
 
 for kind; do
 	check "$kind is repeated $TIMES times" \
-		limit python3 "$(dirname "$0")/../lib/repeat.py" "$kind" "$TIMES" "$M/app/state"
+		limit python3 "$(dirname "$0")/repeat.py" "$kind" "$TIMES" "$M/app/state"
 	check "after $kind, the history keeps to its limit" \
 		poll history_at_most "$(status_field 1 history-max-bytes)"
 	check "after $kind, the removal is in the log" lists_removal

@@ -22,7 +22,7 @@ echo "# seed $SEED"
 CALL_LIMIT=$((600 * TIME_FACTOR))
 WAIT_LIMIT=$((CALL_LIMIT / 2)) # One wait is for half a round.
 NODE_OPTIONS="$NODE_OPTIONS --history-bytes 256M"
-MODEL=$(dirname "$0")/../lib/history_model.py
+MODEL=$(dirname "$0")/history_model.py
 M1=$WORK/m1
 MEMBERS="1 2 3"
 ROUND=0

@@ -1,7 +1,6 @@
 #!/bin/sh
 #
-# Kills huffctl import and revert after each of their transactions; see
-# lib/import_kills.py.
+# Kills huffctl import and revert after each of their transactions; see import_kills.py.
 #
 # Usage: import_kills.sh ROUNDS [SEED]
 #   ROUNDS  of random changes for each command and quota
@@ -15,7 +14,7 @@ SEED=${2:-$(od -An -N2 -tu2 /dev/urandom | tr -d ' ')}
 CALL_LIMIT=$((CALL_LIMIT * (3 + ROUNDS / 4))) # One call runs dozens of commands.
 
 kills() {
-	limit python3 -B "$(dirname "$0")/../lib/import_kills.py" "$MNT" "$@"
+	limit python3 -B "$(dirname "$0")/import_kills.py" "$MNT" "$@"
 }
 
 must "the node starts" start_node --quota-bytes 100M

@@ -16,7 +16,7 @@ MODE=${1:-plain}
 
 SEED=${2:-$(date +%s)}
 echo "# seed $SEED: inotify_races.sh $MODE $SEED"
-REPLAYED=$(dirname "$0")/../lib/replayed.py
+REPLAYED=$(dirname "$0")/replayed.py
 OPTIONS=inotify CACHES=false
 [ "$MODE" != cache ] || OPTIONS=inotify,cache=600 CACHES=true
 if [ "$MODE" = user ] && [ "$(id -u)" = 0 ]; then

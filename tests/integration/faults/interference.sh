@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Lets an account exchange its directories for links while root's tools work in them.
-# Nothing outside may be created, removed, changed or listed. lib/interference.py has
+# Nothing outside may be created, removed, changed or listed. interference.py has
 # the scenarios of huffctl.
 #
 # Usage: interference.sh [SCENARIO...]      The default is all; see the end.
@@ -77,7 +77,7 @@ for name; do
 		mirror
 	else
 		check "$name: the account reaches nothing of root's at any step" \
-			limit python3 -B "$(dirname "$0")/../lib/interference.py" "$WORK/m1" "$WORK/local" "$name"
+			limit python3 -B "$(dirname "$0")/interference.py" "$WORK/m1" "$WORK/local" "$name"
 		tail -n 1 "$OUTPUT" | sed 's/^/# /'
 	fi
 done

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Tests that a lost mapping is a power cut for its programs, and harms no others.
-# lib/lost_mapping.py has the cases, and databases.sh does the same with real databases.
+# lost_mapping.py has the cases, and databases.sh does the same with real databases.
 #
 # Usage: lost_mapping.sh [PATTERN [OPTION...]]
 #   PATTERN  selects cases by name, as ^pause or clean_stop do
@@ -54,5 +54,5 @@ fault_traced() {
 }
 
 set_timeout 30s
-run_cells python3 "$(dirname "$0")/../lib/lost_mapping.py" "$PATTERN"
+run_cells python3 "$(dirname "$0")/lost_mapping.py" "$PATTERN"
 finish

@@ -26,7 +26,7 @@ traced() {
 # in_order TRACE CHANGE SYNC [NEXT]: see sync_order.awk.
 in_order() {
 	awk -v change="$2" -v sync="$3" -v next_step="${4:-}" -v work="$WORK" \
-		-f "$(dirname "$0")/../lib/sync_order.awk" "$WORK/$1.trace"
+		-f "$(dirname "$0")/sync_order.awk" "$WORK/$1.trace"
 }
 
 # ---- The traces -------------------------------------------------------

@@ -28,7 +28,6 @@ if [ "$ROUNDS" -gt 1 ]; then
 	NODE_OPTIONS="--request-timeout 3s --insecure"
 fi
 seed_random "${2:-}"
-LIB=$(dirname "$0")/../lib
 RECORDS=$WORK/records
 SNAPSHOT_MIB=160 # More than the leader's log retains for an absent follower.
 
@@ -36,7 +35,7 @@ SNAPSHOT_MIB=160 # More than the leader's log retains for an absent follower.
 
 start_clients() {
 	mkdir "$RECORDS" && : >"$RECORDS/journal" || return 1
-	timeout -k 1 "$TEST_TIMEOUT" python3 "$LIB/transfers.py" "$SEED" \
+	timeout -k 1 "$TEST_TIMEOUT" python3 "$(dirname "$0")/transfers.py" "$SEED" \
 		"$RECORDS" "$WORK/m1" "$WORK/m2" "$WORK/m3" >"$WORK/clients" 2>&1 &
 	CLIENTS=$!
 	track_pid "$CLIENTS"
@@ -168,7 +167,7 @@ inject_fault() {
 # ---- Verification -------------------------------------------------------
 
 verify() {
-	limit python3 -B "$LIB/check_transfers.py" "$1"
+	limit python3 -B "$(dirname "$0")/check_transfers.py" "$1"
 }
 
 # detects MESSAGE FILE SCRIPT: edits a copy of the records with sed(1).

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Undoes random mistakes that are mixed with other work; see lib/undo_model.py.
+# Undoes random mistakes that are mixed with other work; see undo_model.py.
 #
 # Usage: undo_model.sh [ROUNDS [FIRST_SEED]]
 
@@ -16,7 +16,7 @@ echo "# seed $SEED"
 
 must "two nodes start" start_cluster 2
 check "undo reverses $ROUNDS mistakes, and keeps all other work" limit python3 \
-	"$(dirname "$0")/../lib/undo_model.py" "$WORK/m1" "$WORK/m2" "$SEED" "$ROUNDS"
+	"$(dirname "$0")/undo_model.py" "$WORK/m1" "$WORK/m2" "$SEED" "$ROUNDS"
 check "the nodes stop" stop_cluster
 
 finish

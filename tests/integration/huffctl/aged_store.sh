@@ -18,7 +18,7 @@ chmod 755 "$WORK"
 cp "$HUFFCTL" "$WORK/huffctl" # The user may be unable to reach the build.
 
 scenario() {
-	limit env PATH="$WORK:$PATH" python3 -B "$(dirname "$0")/../lib/aged_steps.py" "$MNT" "$1"
+	limit env PATH="$WORK:$PATH" python3 -B "$(dirname "$0")/aged_steps.py" "$MNT" "$1"
 }
 
 must "the node starts" start_node --keep-mount -o allow_other "$@"

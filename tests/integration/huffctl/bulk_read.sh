@@ -19,7 +19,7 @@ SLOW=$WORK/slow
 chmod 755 "$WORK"
 
 scenario() {
-	limit python3 "$LIB/bulk_read.py" "$1" "$HUFFCTL" "$M1" "$SLOW" "$SEED" "$ROUNDS"
+	limit python3 "$(dirname "$0")/bulk_read.py" "$1" "$HUFFCTL" "$M1" "$SLOW" "$SEED" "$ROUNDS"
 }
 
 beside_writers() {

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Checks that root's changes of modes and owners show an account no secret, and that
-# harmless ones disturb no program. lib/exposure.py has the cases.
+# harmless ones disturb no program. exposure.py has the cases.
 #
 # Usage: secrets.sh [OPTION...]     the options are for the node
 
@@ -11,7 +11,7 @@
 
 # try SCENARIO COMMAND
 try() {
-	limit python3 -B "$(dirname "$0")/../lib/exposure.py" "$WORK/m1" "$WORK/local" "$@"
+	limit python3 -B "$(dirname "$0")/exposure.py" "$WORK/m1" "$WORK/local" "$@"
 }
 
 must "a node starts" start_cluster 1 "$@"

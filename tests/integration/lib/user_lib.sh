@@ -11,7 +11,7 @@ rerun_as_user() {
 	# That user may not be able to read the source tree or the build.
 	mkdir "$home/tmp"
 	cp -r "$(dirname "$0")/../lib" "$home"
-	cp "$0" "$home/lib"
+	cp -r "$(dirname "$0")" "$home/scripts"
 	[ -z "${HUFFLERAFT:-}" ] || cp "$HUFFLERAFT" "$home/huffleraft"
 	[ -z "${HUFFCTL:-}" ] || cp "$HUFFCTL" "$home/huffctl"
 	[ -z "${TOOLS:-}" ] || cp "$TOOLS"/*.so "$home"
@@ -23,6 +23,6 @@ rerun_as_user() {
 		exec setpriv --reuid 65534 --regid 65534 --clear-groups \
 			env HOME="$0/tmp" TMPDIR="$0/tmp" TOOLS="${TOOLS:+$0}" \
 			HUFFLERAFT="$0/huffleraft" HUFFCTL="$0/huffctl" sh "$@"' \
-		"$home" "$home/lib/$(basename "$0")" "$@"
+		"$home" "$home/scripts/$(basename "$0")" "$@"
 	exit
 }

@@ -17,7 +17,7 @@ if [ "${1:-}" = faults ]; then
 	shift
 	NODE_OPTIONS="--request-timeout 3s --session-timeout 5s --without-quorum read-only"
 fi
-CASES=$(dirname "$0")/../lib/claims.py
+CASES=$(dirname "$0")/claims.py
 
 # run_case NAME [NODE]: runs a case on that node, by default 3, and on node 1.
 run_case() {

@@ -10,7 +10,7 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse
-CASES=$(dirname "$0")/../lib/copiers.py
+CASES=$(dirname "$0")/copiers.py
 
 # run_cases ARGUMENT CASE...
 run_cases() {

@@ -18,7 +18,7 @@ if [ "${1:-}" = timed ]; then
 fi
 
 deep() {
-	limit python3 "$(dirname "$0")/../lib/deep.py" "$@"
+	limit python3 "$(dirname "$0")/deep.py" "$@"
 }
 
 # Moves the tree `top` to the bottom of a new chain, which becomes `top`.

@@ -25,7 +25,7 @@ shift $(($# < 4 ? $# : 4))
 agrees() {
 	seed=$1
 	shift
-	python3 "$(dirname "$0")/../lib/differential.py" "$seed" "$STEPS" "$WORK/local" "$@" ${RELOADS:+"$RELOADS"} &&
+	python3 "$(dirname "$0")/differential.py" "$seed" "$STEPS" "$WORK/local" "$@" ${RELOADS:+"$RELOADS"} &&
 		rm -r "$WORK/local/$seed-$#" "${1:?}/$seed-$#"
 }
 

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Enumerates what other programs, on this node or another, can do between an open
-# and the first use of the descriptor. lib/interleavings.py has the cases and the model.
+# and the first use of the descriptor. interleavings.py has the cases and the model.
 #
 # Usage: interleavings.sh STRIDE [OPTION...]
 #
@@ -20,7 +20,7 @@ esac
 
 # The time limit is that of the whole test.
 compare() {
-	"$(dirname "$0")/../lib/interleavings.py" "$WORK/m2" "$WORK/m1" "$WORK/local" \
+	"$(dirname "$0")/interleavings.py" "$WORK/m2" "$WORK/m1" "$WORK/local" \
 		"$WORK/n2.log" "$STRIDE" "$CACHED" >"$WORK/report"
 }
 

@@ -13,7 +13,7 @@
 need_fuse
 NODES=${1:-3}
 M1=$WORK/m1 M2=$WORK/m$((NODES > 1 ? 2 : 1))
-MAPPINGS=$(dirname "$0")/../lib/mappings.py
+MAPPINGS=$(dirname "$0")/mappings.py
 
 # rule NAME: runs a case of mappings.py on one mount and across two.
 rule() {

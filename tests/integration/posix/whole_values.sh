@@ -40,7 +40,7 @@ beside() {
 
 node_reads_whole_values() {
 	beside 'printf 9090 >"$'"$1"'"; printf 80 >"$'"$1"'"' \
-		limit node "$LIB/read_file.js" "$HERE" 500 80 9090
+		limit node "$(dirname "$0")/read_file.js" "$HERE" 500 80 9090
 }
 
 cat_ends() {

@@ -17,7 +17,7 @@ need_fuse
 /usr/bin/python3 -c 'import lmdb' 2>/dev/null || skip_all "this needs python3-lmdb"
 select_release "${1:?a release}"
 NODE_OPTIONS="$RELAXED_OPTIONS --keep-mount --request-timeout 10s"
-WRITER=$(dirname "$0")/../lib/lmdb_writer.py
+WRITER=$(dirname "$0")/lmdb_writer.py
 
 commits_go_on() {
 	job_says writer "^0*$(($(wc -l <"$WORK/writer.out") + 20))$"

@@ -10,19 +10,13 @@ import subprocess
 import sys
 from pathlib import Path
 
+sys.path.insert(0, sys.path[0] + "/../lib")
 from accounts import APP, OTHER, acting_as, revision
+from errnos import error_of, fails
 
 HERE, THERE = map(Path, sys.argv[1:3])
 NAMES = (f"{sys.argv[3]}-{i}" for i in itertools.count())
 THEIRS = "their value"
-
-
-def error_of(call, *arguments):
-    try:
-        call(*arguments)
-    except OSError as error:
-        return error.errno
-    return 0
 
 
 def create_on_both(uid, flag, their_uid, mode, after_open=lambda fd: None):
@@ -69,11 +63,11 @@ def late_writes():
 
 def reloaded(*command):
     def stop_timer(fd):
-        assert error_of(os.write, fd, bytes(100_000)) == errno.EFBIG
+        fails(errno.EFBIG, os.write, fd, bytes(100_000))
 
     fd, path = create_on_both(0, os.O_TRUNC, APP, 0o600, stop_timer)
     subprocess.run(command, check=True)
-    assert error_of(os.write, fd, b"new") == errno.EACCES
+    fails(errno.EACCES, os.write, fd, b"new")
     assert path.read_text() == THEIRS
 
 

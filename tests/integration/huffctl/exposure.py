@@ -9,6 +9,7 @@ import sqlite3
 import sys
 from pathlib import Path
 
+sys.path.insert(0, sys.path[0] + "/../lib")
 from accounts import APP, OTHER, access_of, acting_as, huffctl, huffctl_in_steps, revision, set_access
 
 MOUNT, LOCAL = map(Path, sys.argv[1:3])

@@ -16,6 +16,9 @@ import subprocess
 import sys
 import time
 
+sys.path.insert(0, sys.path[0] + "/../lib")
+from errnos import fails
+
 scenario, HUFFCTL, MOUNT, SLOW, SEED, ROUNDS = sys.argv[1:]
 ROUNDS = int(ROUNDS)
 RANDOM = random.Random(int(SEED))
@@ -146,14 +149,6 @@ def describe(top, value_max):
     return records
 
 
-def error_of(call, *arguments):
-    try:
-        call(*arguments)
-    except OSError as error:
-        return errno.errorcode[error.errno]
-    return "success"
-
-
 def trees():
     """get -r equals the walk, and each request equals what ordinary calls saw at its revision."""
     os.mkdir("t")
@@ -196,11 +191,11 @@ def limits():
 
 def refusals():
     """A bad request fails, and so does each read after it."""
-    for query, error in [([b"t/" * 2048], "ENAMETOOLONG"), ([b"missing"], "ENOENT"),
-                         ([b"many/0/0/a"], "ENOTDIR"), ([b"t", revision() + 1], "ENODATA")]:
+    for query, error in [([b"t/" * 2048], errno.ENAMETOOLONG), ([b"missing"], errno.ENOENT),
+                         ([b"many/0/0/a"], errno.ENOTDIR), ([b"t", revision() + 1], errno.ENODATA)]:
         with request(b"t") as file:
-            assert error_of(ask, file, *query) == error, query
-            assert error_of(file.read, 100) == error, query
+            fails(error, ask, file, *query)
+            fails(error, file.read, 100)
     with request(b"t") as file:
         assert not file.isatty()
 
@@ -227,7 +222,7 @@ def expiry():
     with request(b"wide") as file:
         file.read(1000)
         time.sleep(63)
-        assert error_of(file.read, 1000) == "ESTALE"
+        fails(errno.ESTALE, file.read, 1000)
 
 
 def reload():
@@ -235,8 +230,8 @@ def reload():
     with request(b"wide") as file:
         file.read(1000)
         subprocess.run([HUFFCTL, "reload", "--mount", MOUNT], check=True, cwd="/")
-        assert error_of(file.read, 1000) == "ESTALE"
-        assert error_of(ask, file, b"wide") == "ESTALE"
+        fails(errno.ESTALE, file.read, 1000)
+        fails(errno.ESTALE, ask, file, b"wide")
 
 
 def histories():

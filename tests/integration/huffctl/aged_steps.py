@@ -14,6 +14,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+sys.path.insert(0, sys.path[0] + "/../lib")
 from ageing import USER, WAITING, Store
 
 MOUNT = Path(sys.argv[1])

@@ -10,18 +10,12 @@ import signal
 import sys
 import time
 
+sys.path.insert(0, sys.path[0] + "/../lib")
+from errnos import fails
+
 MOUNT = sys.argv[2]
 SNAPSHOT = MOUNT + "/.snapshot"
 RUNNING_MAX = 3
-
-
-def expect(code, call, *args):
-    try:
-        call(*args)
-    except OSError as e:
-        assert e.errno == code, (call, args, e)
-    else:
-        raise AssertionError(f"{call} {args} succeeded")
 
 
 def open_snapshot():
@@ -40,10 +34,10 @@ def read_rest(fd):
 
 def other_access_fails():
     for flags in (os.O_WRONLY, os.O_RDWR, os.O_RDONLY | os.O_TRUNC):
-        expect(errno.EACCES, os.open, SNAPSHOT, flags)
+        fails(errno.EACCES, os.open, SNAPSHOT, flags)
     fd = open_snapshot()
-    expect(errno.ESPIPE, os.lseek, fd, 10, os.SEEK_SET)
-    expect(errno.ESPIPE, os.pread, fd, 10, 10)
+    fails(errno.ESPIPE, os.lseek, fd, 10, os.SEEK_SET)
+    fails(errno.ESPIPE, os.pread, fd, 10, 10)
     if os.fork() == 0:
         mmap.mmap(fd, 0, mmap.MAP_PRIVATE, mmap.PROT_READ)[0]
         os._exit(0)
@@ -60,7 +54,7 @@ def splice_is_never_empty():
 
 def readers_are_limited():
     fds = [open_snapshot() for _ in range(RUNNING_MAX)]
-    expect(errno.EBUSY, os.open, SNAPSHOT, os.O_RDONLY)
+    fails(errno.EBUSY, os.open, SNAPSHOT, os.O_RDONLY)
     read_rest(fds[0])
     os.open(SNAPSHOT, os.O_RDONLY)  # The finished one no longer counts.
     os.close(fds[1])
@@ -85,7 +79,7 @@ def idle_readers_expire():
     for _ in fds:
         open_snapshot()
     for fd in fds:
-        expect(errno.ESTALE, os.read, fd, 100)
+        fails(errno.ESTALE, os.read, fd, 100)
 
 
 globals()[sys.argv[1]]()

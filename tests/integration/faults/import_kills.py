@@ -19,6 +19,7 @@ import subprocess
 import sys
 import tempfile
 
+sys.path.insert(0, sys.path[0] + "/../lib")
 from import_trees import MIB, describe, paths_of, remove
 
 MOUNT, COMMAND, QUOTA = sys.argv[1:4]

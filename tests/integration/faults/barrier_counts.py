@@ -11,6 +11,9 @@ import subprocess
 import sys
 from pathlib import Path
 
+sys.path.insert(0, sys.path[0] + "/../lib")
+from errnos import fails
+
 os.chdir(sys.argv[1])
 NAME = f"barrier-{sys.argv[2]}"
 # A path through the mount's root would pass a barrier itself.
@@ -56,13 +59,7 @@ def opening(path, flags=os.O_WRONLY):
 
 
 def refused(error, call, *arguments):
-    def attempt(fd):
-        try:
-            call(fd, *arguments)
-            sys.exit("the request was accepted")
-        except OSError as e:
-            assert e.errno == error, e
-    return attempt
+    return lambda fd: fails(error, call, fd, *arguments)
 
 
 def huffctl(status, text, *arguments):

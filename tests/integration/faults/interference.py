@@ -17,6 +17,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+sys.path.insert(0, sys.path[0] + "/../lib")
 from accounts import APP, acting_as, huffctl, huffctl_in_steps, revision
 
 MOUNT, LOCAL, SCENARIO = Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3]

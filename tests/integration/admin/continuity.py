@@ -27,6 +27,9 @@ import threading
 import time
 import traceback
 
+sys.path.insert(0, sys.path[0] + "/../lib")
+from errnos import fails
+
 LIMIT = 60 * int(os.environ.get("TIME_FACTOR", "1"))
 CASES = {"reload": [], "crash": []}
 
@@ -51,14 +54,6 @@ def value(path):
 
 def equal(found, expected):
     assert found == expected, f"found {found!r}, expected {expected!r}"
-
-
-def fails(code, call, *arguments):
-    try:
-        call(*arguments)
-    except OSError as error:
-        return equal(errno.errorcode[error.errno], errno.errorcode[code])
-    raise AssertionError(f"{call.__name__} succeeded")
 
 
 def until(condition):

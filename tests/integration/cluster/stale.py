@@ -10,17 +10,11 @@ import os
 import sys
 import time
 
+sys.path.insert(0, sys.path[0] + "/../lib")
+from errnos import fails
+
 MOUNT = sys.argv[2]
 STALE = MOUNT + "/.stale"
-
-
-def expect(code, call, *args):
-    try:
-        call(*args)
-    except OSError as e:
-        assert e.errno == code, (call, args, e)
-    else:
-        raise AssertionError(f"{call} {args} succeeded")
 
 
 def replace(path, value):
@@ -32,7 +26,7 @@ def changes_fail():
     d = STALE + "/tree"
     key = d + "/key"
     for flags in (os.O_WRONLY, os.O_RDWR, os.O_RDONLY | os.O_TRUNC):
-        expect(errno.EROFS, os.open, key, flags)
+        fails(errno.EROFS, os.open, key, flags)
     for call, *args in [
         (os.open, d + "/new", os.O_CREAT),
         (os.mkdir, STALE + "/new"),
@@ -52,18 +46,18 @@ def changes_fail():
         (os.setxattr, key, "user.new", b"v"),
         (os.removexattr, key, "user.colour"),
     ]:
-        expect(errno.EROFS, call, *args)
-    expect(errno.EOPNOTSUPP, os.open, d, os.O_TMPFILE | os.O_RDWR)
-    expect(errno.EXDEV, os.link, key, MOUNT + "/new")
-    expect(errno.EPERM, os.rmdir, STALE)
-    expect(errno.EPERM, os.rename, STALE, MOUNT + "/new")
+        fails(errno.EROFS, call, *args)
+    fails(errno.EOPNOTSUPP, os.open, d, os.O_TMPFILE | os.O_RDWR)
+    fails(errno.EXDEV, os.link, key, MOUNT + "/new")
+    fails(errno.EPERM, os.rmdir, STALE)
+    fails(errno.EPERM, os.rename, STALE, MOUNT + "/new")
 
 
 def locks_fail():
     fd = os.open(STALE + "/tree/key", os.O_RDONLY)
-    expect(errno.ENOLCK, fcntl.flock, fd, fcntl.LOCK_EX)
-    expect(errno.ENOLCK, fcntl.lockf, fd, fcntl.LOCK_SH)
-    expect(errno.ENOLCK, fcntl.fcntl, fd, fcntl.F_GETLK, bytes(64))
+    fails(errno.ENOLCK, fcntl.flock, fd, fcntl.LOCK_EX)
+    fails(errno.ENOLCK, fcntl.lockf, fd, fcntl.LOCK_SH)
+    fails(errno.ENOLCK, fcntl.fcntl, fd, fcntl.F_GETLK, bytes(64))
 
 
 def closing_keeps_the_real_lock():
@@ -72,7 +66,7 @@ def closing_keeps_the_real_lock():
     os.close(os.open(STALE + "/tree/key", os.O_RDONLY))
     if os.fork() == 0:
         fd = os.open(path, os.O_RDWR)
-        expect(errno.EAGAIN, fcntl.lockf, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fails(errno.EAGAIN, fcntl.lockf, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     else:
         assert os.wait()[1] == 0
 
@@ -128,7 +122,7 @@ def removed_file_stays_readable():
     os.unlink(MOUNT + "/closed")
     while used() == before:  # Until the store has deleted an orphan inode.
         time.sleep(0.02)
-    expect(errno.ENOENT, os.stat, STALE + "/open")
+    fails(errno.ENOENT, os.stat, STALE + "/open")
     assert os.fstat(fd).st_nlink == 0 and os.read(fd, 100) == b"value"
 
 

@@ -5,12 +5,15 @@ import mmap
 import os
 import signal
 import subprocess
+import sys
 import threading
 
+sys.path.insert(0, sys.path[0] + "/../lib")
 import cells
 from cells import await_file
-from claims import NOBODY, equal, fails, get, mapped, put, start
+from errnos import fails
 from locks import is_busy, lock, opened, until, waits
+from mappers import NOBODY, equal, get, mapped, put, start
 
 CASES = {}
 

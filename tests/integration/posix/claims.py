@@ -25,34 +25,14 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+sys.path.insert(0, sys.path[0] + "/../lib")
+from errnos import fails
 from locks import getlk, is_busy, lock, opened, until, waits
+from mappers import NOBODY, equal, get, mapped, put, start
 
 PAGE = mmap.PAGESIZE
 LARGE = 16 * 1024 * 1024
-NOBODY = 65534
 KINDS = ("flock", "posix", "ofd")
-
-
-def equal(found, expected):
-    assert found == expected, f"found {found!r:.200}, expected {expected!r:.200}"
-
-
-def put(path, data):
-    with open(path, "wb") as file:
-        file.write(data)
-
-
-def get(path):
-    with open(path, "rb") as file:
-        return file.read()
-
-
-def mapped(path):
-    """Returns a descriptor and a mapping whose first page is cached."""
-    fd = opened(path)
-    pages = mmap.mmap(fd, 0)
-    pages[0]
-    return fd, pages
 
 
 def requests(mount, operation):
@@ -76,31 +56,6 @@ def daemon():
 
 def reload(mount):
     subprocess.run([os.environ["HUFFCTL"], "reload", "--mount", mount], check=True)
-
-
-def fails(error, function, *args):
-    try:
-        function(*args)
-    except OSError as e:
-        equal(errno.errorcode[e.errno], errno.errorcode[error])
-    else:
-        raise AssertionError("the call succeeded")
-
-
-def start(function, *args):
-    """Runs the function in a new process, and returns a function that awaits it.
-
-    That function takes the signal that must have killed the process, if any.
-    """
-    pid = os.fork()
-    if pid == 0:
-        try:
-            function(*args)
-        except BaseException:
-            sys.excepthook(*sys.exc_info())
-            os._exit(1)
-        os._exit(0)
-    return lambda killer=0: equal(os.waitpid(pid, 0)[1] & ~0x80, killer)
 
 
 def add_one(fd, pages, kind, offset=0):

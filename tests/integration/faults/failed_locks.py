@@ -17,6 +17,7 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
+sys.path.insert(0, sys.path[0] + "/../lib")
 import locks
 
 TYPES = {"s": "shared", "x": "exclusive", "-": "unlock"}

@@ -13,6 +13,9 @@ import threading
 import time
 from concurrent.futures import Future
 
+sys.path.insert(0, sys.path[0] + "/../lib")
+from errnos import fails
+
 CASE, MOUNT, OTHER = sys.argv[1:4]
 HERE, THERE = f"{MOUNT}/{CASE}", f"{OTHER}/{CASE}"
 PREFIX = "user.huffleraft.wait."
@@ -42,15 +45,6 @@ CHANGES = [
     ("top/link", "rm top/link", True),
     ("top/link", "mv top/file2 top/link", True),
 ]
-
-
-def expect(code, call, *args):
-    try:
-        call(*args)
-    except OSError as e:
-        assert e.errno == code, (args, e)
-    else:
-        raise AssertionError(f"{args} succeeded")
 
 
 def shell(script, directory=THERE):
@@ -183,14 +177,14 @@ def many_events():
 
 def errors():
     for text in "", "x", "1x", "-1", " 1":
-        expect(errno.EINVAL, wait, HERE, text)
-    expect(errno.ENODATA, wait, MOUNT + "/.status", 0)
-    expect(errno.ENODATA, wait, f"{MOUNT}/.stale/{CASE}", 0)
-    expect(errno.EINVAL, os.setxattr, HERE, PREFIX + "1", b"")
+        fails(errno.EINVAL, wait, HERE, text)
+    fails(errno.ENODATA, wait, MOUNT + "/.status", 0)
+    fails(errno.ENODATA, wait, f"{MOUNT}/.stale/{CASE}", 0)
+    fails(errno.EINVAL, os.setxattr, HERE, PREFIX + "1", b"")
     shell("echo 1 >key")
     fd = os.open(HERE + "/key", os.O_RDONLY)
     shell("rm key")
-    expect(errno.ESTALE, wait, fd, revision())
+    fails(errno.ESTALE, wait, fd, revision())
 
 
 def new_file():
@@ -206,7 +200,7 @@ def signals():
     for _ in range(3):  # Other calls end a second after the signal.
         begin = time.monotonic()
         signal.setitimer(signal.ITIMER_REAL, 0.1, 0.1)
-        expect(errno.EINTR, wait, HERE, after)
+        fails(errno.EINTR, wait, HERE, after)
         signal.setitimer(signal.ITIMER_REAL, 0)
         delays.append(time.monotonic() - begin)
     assert min(delays) < 1, delays
@@ -235,15 +229,15 @@ def succeeds_as(uid, call):
 
 def permissions():
     shell("install -d -m 711 closed; install -d -m 750 -g 4200 shared; install -m 600 /dev/null secret")
-    succeeds_as(4100, lambda: expect(errno.EACCES, wait, HERE + "/closed", 0))
-    succeeds_as(4100, lambda: expect(errno.EACCES, wait, HERE + "/secret", 0))
+    succeeds_as(4100, lambda: fails(errno.EACCES, wait, HERE + "/closed", 0))
+    succeeds_as(4100, lambda: fails(errno.EACCES, wait, HERE + "/secret", 0))
     succeeds_as(4100, lambda: wait(HERE + "/shared", 0))
 
 
 def share():
     def exhaust():
         futures = start_waits(HERE, after, USER_WAITS_MAX)
-        expect(errno.ENFILE, wait, HERE, 0)
+        fails(errno.ENFILE, wait, HERE, 0)
         with open(MOUNT + "/.error") as f:
             assert "too many calls that wait" in f.read()
         os.write(full, b"x")

@@ -7,12 +7,14 @@ A service may fail instead of reporting a commit, unless the fault is harmless.
 
 import functools
 import os
+import sys
 import time
 
+sys.path.insert(0, sys.path[0] + "/../lib")
 import cells
-from claims import get
 from databases import (HANG_SECONDS, BerkeleyDb, Lmdb, PlainTdb, RegisteredBerkeleyDb, Service,
                        SqliteWal, Tdb)
+from mappers import get
 
 # {name: (class, commits in each step)}. LMDB alternates between two meta pages, so the
 # effect of an outdated lock file depends on the parity.

@@ -12,6 +12,9 @@ import signal
 import sys
 import threading
 
+sys.path.insert(0, sys.path[0] + "/../lib")
+from errnos import fails
+
 CASE, *MOUNTS = sys.argv[1:]
 MOUNT = MOUNTS[0]
 
@@ -40,15 +43,6 @@ def apply(document, mount=MOUNT):
 def read(path, mount=MOUNT):
     with open(f"{mount}/{path}", "rb") as file:
         return file.read()
-
-
-def fails(code, call, *arguments):
-    try:
-        call(*arguments)
-    except OSError as error:
-        assert error.errno == code, error
-    else:
-        raise AssertionError(f"no {errno.errorcode[code]}")
 
 
 def a_document_may_arrive_byte_by_byte():

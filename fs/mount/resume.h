@@ -52,8 +52,8 @@
  * Prefer rebuilding new state to saving it, because later releases must read
  * every saved field. To save it, append a field or a kind in fs/saved/record.h,
  * restore it in resume.c, and add a case to
- * tests/integration/lib/continuity.py. The keeper outlives upgrades, so
- * keeper_link.h and fs/config/reload_socket.h are released interfaces too.
+ * tests/integration/admin/continuity.py. The keeper outlives upgrades, so
+ * keeper_link.h and fs/ipc/reload_socket.h are released interfaces too.
  *
  * Thread: the one that starts and stops the mount.
  */

@@ -41,7 +41,7 @@ has_only_its_own_text() {
 
 echo before >"$PAGE"
 check "every row is measured" prints '^\| Write to an open .*s \|$' run.sh \
-	-b "$BUILD" -t 0.1 -n 1 -x -w "$PAGE"
+	-b "$BUILD" -R 1 -t 0.1 -n 1 -x -w "$PAGE"
 check "the tables are complete" has_rows 53
 # An overwrite at a follower needs a sync and two round trips on any machine.
 check "the slow disk takes effect" takes_at_least 7 "5 ms sync"
@@ -53,13 +53,14 @@ assert "Replace by rename" in xml.dom.minidom.parse(sys.argv[1]).toxml()' \
 
 echo after >>"$PAGE"
 check "systems and rows can be selected" prints '^Lease: three idle nodes' run.sh \
-	-b "$BUILD" -t 0.1 -i 1 -p fast -s default,lease,cache -o read,mix -w "$PAGE"
+	-b "$BUILD" -R 1 -t 0.1 -i 1 -p fast -s default,lease,cache -o read,mix -w "$PAGE"
 check "the new table replaces the old one" has_rows 2
 check "the rest of the page stays" has_only_its_own_text
 
 check "the library is measured" prints '^\| Overwrite `a/b/key` \| [0-9.]+ [^|]*s \|$' run.sh \
-	-b "$BUILD" -t 0.1 -p fast -s library -o overwrite-deep
-check "another daemon is compared" prints '^\| Overwrite .*×\) \|$' run.sh \
+	-b "$BUILD" -R 1 -t 0.1 -p fast -s library -o overwrite-deep
+check "another daemon is compared, and each figure has its spread" \
+	prints '^\| Overwrite \| [^|]* ±[0-9]+ % \| .*× ±[0-9]+ %\) \|$' run.sh \
 	-b "$BUILD" -t 0.1 -p fast -s default -o overwrite -R 2 -r "$HUFFLERAFT"
 mkdir "$WORK/bin"
 ln -s "$HUFFLERAFT" "$WORK/bin"

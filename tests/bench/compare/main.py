@@ -1,7 +1,7 @@
 """Compares this build with GlusterFS and etcd, side by side.
 
 All systems run at the same time and take turns, so that changes in the speed of
-the machine affect them alike. Prints a Markdown table of medians for each profile.
+the machine affect them alike. Prints a Markdown table for each profile.
 docs/reference/performance.md describes the systems.
 """
 
@@ -11,14 +11,18 @@ docs/reference/performance.md describes the systems.
 # Other nodes: before a row of single operations, tar or import, every huffleraft node lists
 # the directory, so that its kernel knows the files. No program watches them.
 #
-# Single operations run in a C loop, by absolute path, in slices of 0.1 to 0.4 s that add up
-# to 1.5 s; beside reads once a second, a slice lasts a second. The systems' order is random.
-# The figure is the median of the slices' medians, or of their means for the mix, for rates
-# and where several nodes are busy.
+# Turns: the systems of a row take turns in random order, and all get equally many. Similar rows
+# also take turns with each other; workloads.py groups them. A turn is one start of a slow
+# program, or a slice of 20 ms in which a quick program or a single operation is repeated. A
+# slice is longer on a slow disk or network, and for means. Single operations run in a C loop,
+# by absolute path, after one that is not timed.
 #
-# Programs get 5 turns, 3 in the slower rows, and 1 for tar on slow disks. "First time" lists
-# a directory that another node has written. With delayed packets, cat and ls run after a
-# rest of a second, so they start without a lease, but with what -o cache has kept.
+# Figures: a slice gives the median time, or the mean for the mix, for rates and where several
+# nodes are busy. A run gives the geometric mean of its turns, and a cell that of the runs. So the
+# ratio of two cells is also the mean ratio of their turns. report.py explains the spread.
+#
+# "First time" lists a directory that another node has written. With delayed packets, cat and ls
+# run after a rest of a second, so they start without a lease, but with what -o cache has kept.
 #
 # Failover is the time from kill -9 of the leader until a write at a follower succeeds. The
 # etcd client retries every 50 ms.
@@ -40,6 +44,7 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from statistics import geometric_mean
 
 import report
 from network import MACHINES, Network
@@ -78,7 +83,7 @@ def seconds(text):
 
 
 def parse_arguments():
-    rows = list({row.name: None for profile in PROFILES.values() for row in profile.rows})
+    rows = list({row.name: None for profile in PROFILES.values() for row in profile.rows()})
     parser = argparse.ArgumentParser(prog="tests/bench/run.sh", description=__doc__)
     add = parser.add_argument
     add("-b", dest="build", type=Path, default=TOP / "build",
@@ -98,12 +103,12 @@ def parse_arguments():
         help=f"some of: {', '.join(rows)} "
              f"(default: all but {', '.join(EXTRA_ROWS)})")
     add("-x", dest="extra", action="store_true", help="measure all of these rows")
-    add("-t", dest="seconds", type=seconds, default=1.5,
-        help="time for each system in a row of single operations (default: 1.5)")
-    add("-n", dest="repeats", type=int, choices=range(1, 100), default=5, metavar="TIMES",
-        help="turns of each system in the other rows (default: 5; fewer in the slowest)")
-    add("-R", dest="runs", type=int, choices=range(1, 100), default=1, metavar="RUNS",
-        help="report the median of this many runs, each with new servers (default: 1)")
+    add("-t", dest="seconds", type=seconds, default=1,
+        help="a row lasts at least so long for each of its systems, in each run (default: 1)")
+    add("-n", dest="turns", type=int, choices=range(1, 100), default=5, metavar="TURNS",
+        help="each system gets at least so many turns in a row, in each run (default: 5)")
+    add("-R", dest="runs", type=int, choices=range(1, 100), default=5, metavar="RUNS",
+        help="runs, each with new servers; the spread needs at least two (default: 5)")
     add("-i", dest="idle", type=seconds, default=0, metavar="SECONDS",
         help="also measure the cost of idle nodes for this long")
     add("-w", dest="write", type=Path, metavar="FILE.md",
@@ -167,26 +172,49 @@ def create_systems(settings):
     return [system for name, system in systems.items() if name in settings.systems] + others
 
 
-def measure_row(row, systems, settings, network):
-    """Returns each system's times. An election voids them, because the roles may change."""
-    times = {system: [] for system in systems}
+def take_turns(cells, settings):
+    """Returns the times of each pair of a row and a system."""
+    times = {cell: [] for cell in cells}
+    end = time.monotonic() + settings.seconds * len(cells)
+    for turn in itertools.count():
+        if turn >= settings.turns and time.monotonic() >= end:
+            return times
+        for row, system in random.sample(cells, len(cells)):
+            signal.alarm(STEP_LIMIT_S)
+            times[row, system].append(row.measure(system, settings, turn))
+
+
+def measure_group(rows, systems, settings, network):
+    """Returns the rows' results. An election voids a system's, because the roles may change."""
+    cells = [(row, system) for row in rows for system in systems if row.applies_to(system)]
+    systems = [system for system in systems if any(row.applies_to(system) for row in rows)]
+    if not cells:
+        return []
     for system in systems:
         system.find_roles()
     with ThreadPoolExecutor(len(systems)) as pool:
-        list(pool.map(lambda system: row.prepare(system, settings), systems))
+        for row in rows:
+            list(pool.map(lambda s: row.prepare(s, settings), filter(row.applies_to, systems)))
     terms = {system: system.find_roles() for system in systems}
     time.sleep(REST_S)  # The preparation may have left a lease.
     with network.round_trip(settings.profile.round_trip_ms):
-        for turn in range(row.turns(settings)):
-            for system in random.sample(systems, len(systems)):
-                signal.alarm(STEP_LIMIT_S)
-                times[system].append(row.measure(system, settings, turn))
+        times = take_turns(cells, settings)
     for system in systems:
-        if system.find_roles() != terms[system] and not isinstance(row, Failover):
-            note(f"{system.title} has held an election, so its figure is left out")
-            del times[system]
+        if system.find_roles() != terms[system] and not isinstance(rows[0], Failover):
+            note(f"{system.title} has held an election, so its figures are left out")
+            times = {cell: values for cell, values in times.items() if cell[1] is not system}
+        system.check()
+    for row, system in cells:
         row.check(system)
-    return {system.title: values for system, values in times.items()}
+    return [
+        {
+            "title": row.title,
+            "is_rate": row.threads > 1,
+            "times": {s.title: [geometric_mean(times[row, s])] for s in systems if (row, s) in times},
+        }
+        for row in rows
+        if any(map(row.applies_to, systems))
+    ]
 
 
 def idle_cost(systems, duration):
@@ -243,14 +271,12 @@ def measure_profile(settings):
         list(pool.map(lambda system: system.start(), systems))
     notes = list(idle_cost(systems, settings.idle)) if settings.idle else []
     rows = []
-    for row in settings.profile.rows:
-        taking_part = [system for system in systems if row.applies_to(system)]
-        if row.name in settings.rows and taking_part:
-            begin = time.monotonic()
-            times = measure_row(row, taking_part, settings, network)
-            rows.append({"title": row.title, "is_rate": row.threads > 1, "times": times})
-            figures = ", ".join(f"{name} {report.cell(rows[-1], name)}" for name in times)
-            note(f"{row.name} ({time.monotonic() - begin:.0f} s): {figures}")
+    for group in settings.profile.row_groups():
+        chosen = [row for row in group if row.name in settings.rows]
+        for row in measure_group(chosen, systems, settings, network):
+            rows.append(row)
+            figures = ", ".join(f"{name} {report.cell(row, name)}" for name in row["times"])
+            note(f"{time.strftime('%T')} {row['title']}: {figures}")
     titles = [system.title for system in systems]
     result = {"title": settings.profile.title, "systems": titles, "rows": rows, "notes": notes}
     print(json.dumps(result))
@@ -284,7 +310,7 @@ def compare(settings):
     results = [
         report.combine([isolate(settings, name) for _ in range(settings.runs)])
         for name in settings.profiles
-        if any(row.name in settings.rows for row in PROFILES[name].rows)
+        if any(row.name in settings.rows for row in PROFILES[name].rows())
     ]
     others = {title: MODES[mode].title for mode, _, title in other_daemons(settings)}
     sections = (report.section(result, others) for result in results)

@@ -1,13 +1,16 @@
 """Formats the results as Markdown tables and an SVG chart.
 
 A result describes one profile, as main.py's measure_profile() prints it. The
-`times` of a row map each system's title to its seconds per operation in each turn.
+`times` of a row map each system's title to its seconds per operation in each run.
+
+A figure's spread is half the range of its runs. The range of five runs contains the
+true median with a probability of 94 %, whatever their distribution.
 """
 
 import math
 import re
-import statistics
 from html import escape
+from statistics import geometric_mean
 
 BEGIN = "<!-- tests/bench/run.sh -w replaces the text from here... -->"
 END = "<!-- ...to here. -->"
@@ -47,33 +50,38 @@ def duration(seconds):
 
 
 def combine(runs):
-    """Returns one result, whose turns are the medians of the runs."""
-    if len(runs) == 1:
-        return runs[0]
+    """Returns one result with the times of all runs."""
     rows = []
     for versions in zip(*(run["rows"] for run in runs)):
         # An election leaves a system out of a run. All must count the same runs.
         systems = max((row["times"].keys() for row in versions), key=len)
         complete = [row["times"] for row in versions if row["times"].keys() == systems]
-        times = {name: [statistics.median(run[name]) for run in complete] for name in systems}
+        times = {name: [run[name][0] for run in complete] for name in systems}
         rows.append({**versions[0], "times": times})
     return {**runs[0], "rows": rows}
+
+
+def spread(values):
+    if len(values) == 1:
+        return ""
+    return f" ±{50 * (max(values) - min(values)) / geometric_mean(values):.0f} %"
 
 
 def cell(row, system):
     if system not in row["times"]:
         return ""
-    seconds = statistics.median(row["times"][system])
-    return f"{digits(1 / seconds)}/s" if row["is_rate"] else duration(seconds)
+    times = row["times"][system]
+    seconds = geometric_mean(times)
+    return (f"{digits(1 / seconds)}/s" if row["is_rate"] else duration(seconds)) + spread(times)
 
 
 def relative_speed(row, system, base):
-    """Compares with `base` turn by turn, which cancels most of the noise."""
+    """Compares with `base` run by run, which cancels the changes in the machine's speed."""
     times = row["times"]
     if system not in times or base not in times:
         return ""
-    ratio = statistics.median(a / b for a, b in zip(times[base], times[system]))
-    return f" ({ratio:.2f}×)"
+    ratios = [a / b for a, b in zip(times[base], times[system])]
+    return f" ({geometric_mean(ratios):.2f}×{spread(ratios)})"
 
 
 def section(result, others):
@@ -96,9 +104,9 @@ def marker(index, x, y):
     return f'<path transform="translate({x:.0f},{y:.0f})" fill="{colour}" d="{shape}"/>'
 
 
-def medians(row):
+def figures(row):
     times = row["times"]
-    return {name: statistics.median(times[name]) for name in CHARTED if name in times}
+    return {name: geometric_mean(times[name]) for name in CHARTED if name in times}
 
 
 def plot(result, top, powers):
@@ -118,7 +126,7 @@ def plot(result, top, powers):
     for number, row in enumerate(result["rows"]):
         middle = top + ROW_HEIGHT * (number + 0.5)
         yield text(12, middle + 4, row["title"].replace("`", ""))
-        for name, seconds in medians(row).items():
+        for name, seconds in figures(row).items():
             index = CHARTED.index(name)
             # The offset keeps equal results apart.
             yield marker(index, x_of(seconds), middle + 3 * (index - 2.5))
@@ -126,7 +134,7 @@ def plot(result, top, powers):
 
 def chart(results):
     """Returns a dot plot of the times, on a logarithmic axis."""
-    rows = [medians(row) for result in results for row in result["rows"]]
+    rows = [figures(row) for result in results for row in result["rows"]]
     logs = [math.log10(seconds) for row in rows for seconds in row.values()]
     powers = range(math.floor(min(logs, default=0)), math.floor(max(logs, default=0)) + 2)
     parts = [text(12, 22, "Time for each operation (logarithmic; left is faster)")]

@@ -49,6 +49,9 @@ class System:
         """Waits for all servers, sets `leader` and `follower`, and returns the term."""
         return None
 
+    def check(self):
+        """Checks the writes that no row can read back."""
+
     def set_leader(self, leader):
         self.leader = leader
         self.follower = leader % len(MACHINES) + 1
@@ -270,6 +273,7 @@ class Etcd(System):
         super().start()
         self.find_roles()
         self.write_once()
+        self.revision_min = self.revision()
 
     def etcdctl(self, *arguments):
         endpoints = ",".join(self.url(machine) for machine in MACHINES)
@@ -320,19 +324,23 @@ class Etcd(System):
 
     def repeat(self, machine, operation, milliseconds, clients):
         """Returns the calls per second and their median duration."""
-        revision = self.revision()
         data_len, durations = self.h2load(
             machine, operation, "--clients", clients, "--duration", f"{milliseconds}ms"
         )
-        if not durations and milliseconds < 10000:  # No call has ended within the slice.
-            return self.repeat(machine, operation, 2 * milliseconds, clients)
         # A failed call also has HTTP status 200, but it has no data.
         methods = self.METHODS[operation]
         reads = len(durations) * methods.count("Range") // len(methods)
-        writes = len(durations) * methods.count("Put") // len(methods)
-        if not data_len or data_len < reads * VALUE_LEN or self.revision() < revision + writes:
+        self.revision_min += len(durations) * methods.count("Put") // len(methods)
+        if len(durations) < 2 and milliseconds < 10000:  # The first call also opens its connection.
+            return self.repeat(machine, operation, 2 * milliseconds, clients)
+        if not data_len or data_len < reads * VALUE_LEN:
             raise Failure(f"etcd: calls have failed in {operation}")
-        return clients / statistics.mean(durations), statistics.median(durations)
+        return clients / statistics.mean(durations), statistics.median_low(durations)
+
+    def check(self):
+        if (revision := self.revision()) < self.revision_min:
+            raise Failure("etcd: writes have failed")
+        self.revision_min = revision
 
     def write_once(self):
         """Retries, because a call that went to a dead leader hangs for seconds."""

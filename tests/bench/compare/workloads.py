@@ -12,13 +12,14 @@ from processes import Failure, run, timed, wait_for
 from systems import VALUE_LEN, Etcd, FileSystem, Floor, Huffleraft, Library
 
 SLOW_SYNC_MS = 5
-TREE_FILES = 1000
+LISTED_FILES = 100
+TAR_FILES = 20
+IMPORTED_FILES = 1000
 REPOSITORY_FILES = 200
-TOOL_CALLS = 5  # In one turn.
-SLICE_MS = 100
-SLICE_WRITES = 20  # A slice on a slow disk or network has time for about this many.
+SLICE_MS = 20
+SLICE_WRITES = 5  # A slice on a slow disk or network has time for about this many.
+MEAN_SLICES = 4  # A mean needs a longer slice than a median.
 THREAD_MS = 5  # Starting and ending many threads must not dominate a slice.
-SLOW_TURNS = 3  # For rows in which a round of all systems takes ten seconds.
 REST_S = 1.1  # Longer than a read lease, and than GlusterFS's cache timeouts.
 
 
@@ -53,17 +54,13 @@ class Workload:
 
     threads = 1  # With more, the table shows operations per second.
 
-    def __init__(self, name, title, turns_max=None):
+    def __init__(self, name, title):
         self.name = name
         self.title = title
-        self.turns_max = turns_max
         self.written = {}  # {system: (path in the mount, contents)}
 
     def applies_to(self, system):
         return isinstance(system, FileSystem)
-
-    def turns(self, settings):
-        return min(settings.repeats, self.turns_max or settings.repeats)
 
     def prepare(self, system, settings):
         pass
@@ -93,12 +90,12 @@ class Loop(Workload):
         # The kernel serialises changes within a directory.
         separate = [f"{name}/{thread}/key" for thread in range(threads)]
         self.paths = separate if threads > 1 else [path or name]
+        # The median of a mix would ignore its writes.
+        self.takes_mean = threads > 1 or operation == "mix"
 
     def slice_ms(self, settings):
-        return max(slice_ms(settings), THREAD_MS * self.threads)
-
-    def turns(self, settings):
-        return max(1, round(settings.seconds * 1000 / self.slice_ms(settings)))
+        slices = MEAN_SLICES if self.takes_mean else 1
+        return max(slices * slice_ms(settings), THREAD_MS * self.threads)
 
     def applies_to(self, system):
         if isinstance(system, Etcd):
@@ -124,11 +121,16 @@ class Loop(Workload):
             rate, median = system.repeat(machine, self.operation, length, self.threads)
         else:
             rate, median = self.repeat(system, settings, self.paths)
-        # The median of a mix would ignore its writes.
-        return 1 / rate if self.threads > 1 or self.operation == "mix" else median
+        return 1 / rate if self.takes_mean else median
 
     def repeat(self, system, settings, paths):
-        machine, request = self.machine(system), [self.operation, self.slice_ms(settings)]
+        """Returns the operations per second and their median duration."""
+        if len(paths) == 1:  # The lease may have ended during the other systems' turns.
+            self.repeat_for(1, system, settings, paths)
+        return self.repeat_for(self.slice_ms(settings), system, settings, paths)
+
+    def repeat_for(self, milliseconds, system, settings, paths):
+        machine, request = self.machine(system), [self.operation, milliseconds]
         if isinstance(system, Library):
             answer = system.ask(machine, *request, *paths)
         else:
@@ -145,7 +147,9 @@ class Loop(Workload):
 
 class Create(Loop):
     def measure(self, system, settings, turn):
-        return self.repeat(system, settings, [f"{self.paths[0]}-{turn}"])[1]
+        prefix = f"{self.paths[0]}-{turn}"
+        self.repeat_for(1, system, settings, [f"{prefix}-first"])
+        return self.repeat_for(self.slice_ms(settings), system, settings, [prefix])[1]
 
 
 class LeaderWrite(Loop):
@@ -167,6 +171,7 @@ class ReadDuringWrites(Loop):
     def __init__(self, name, title, at_leader):
         super().__init__(name, title, "read")
         self.at_leader = at_leader
+        self.takes_mean = True  # The median would ignore the reads that a write delays.
 
     def applies_to(self, system):
         return isinstance(system, Huffleraft)
@@ -176,12 +181,15 @@ class ReadDuringWrites(Loop):
         return system.leader if self.at_leader else third
 
     def measure(self, system, settings, turn):
-        command = [settings.programs / "bench_mount", "overwrite", self.slice_ms(settings)]
+        # The writer begins a little earlier than the reader, and ends later.
+        length = self.slice_ms(settings) + 2 * slice_ms(settings)
+        command = [settings.programs / "bench_mount", "overwrite", length]
         with ThreadPoolExecutor(1) as pool:
             writer = pool.submit(run, *command, system.mount(system.follower) / "busy")
-            rate, _ = self.repeat(system, settings, self.paths)
+            time.sleep(slice_ms(settings) / 2000)
+            seconds = super().measure(system, settings, turn)
             writer.result()
-        return 1 / rate  # The median would ignore the reads that a write delays.
+        return seconds
 
 
 class Latency(Loop):
@@ -244,8 +252,8 @@ class Command(Workload):
     """Times a program, with its start. Without a round-trip time it is repeated
     for a slice. With one it runs once after a rest, as if a person typed it."""
 
-    def __init__(self, name, title, turns_max=None):
-        super().__init__(name, title, turns_max)
+    def __init__(self, name, title):
+        super().__init__(name, title)
         self.rested_at = {}
 
     def measure(self, system, settings, turn):
@@ -296,46 +304,38 @@ class Tool(Workload):
             return timed(*command, *arguments)
 
     def measure(self, system, settings, turn):
-        times = {"put": [], "get": []}
-        for count in range(TOOL_CALLS):
-            text = value(count).decode()
-            times["put"].append(self.call(system, settings, "put", text)[0])
-            seconds, output = self.call(system, settings, "get")
-            expect("get", output.split()[-1:], [text])
-            times["get"].append(seconds)
-        return statistics.median(times[self.name])
+        text = value(turn).decode()
+        put_seconds, _ = self.call(system, settings, "put", text)
+        get_seconds, output = self.call(system, settings, "get")
+        expect("get", output.split()[-1:], [text])
+        return put_seconds if self.name == "put" else get_seconds
 
 
 class List(Command):
-    def __init__(self, name, title, files, turns_max=None):
-        super().__init__(name, title, turns_max)
-        self.files = files
-
-    def fill(self, directory):
+    def fill(self, system, name):
+        directory = system.mount(system.leader) / name
         directory.mkdir()
-        for number in range(self.files):
+        for number in range(LISTED_FILES):
             (directory / f"file-{number}").write_bytes(value(0))
 
     def prepare(self, system, settings):
-        self.fill(system.mount(system.leader) / self.name)
+        self.fill(system, self.name)
 
     def run_once(self, path):
         seconds, output = timed("ls", "-l", path)
         sizes = [line.split()[4] for line in output.splitlines()[1:]]
-        expect(f"files listed in {path}", sizes.count(str(VALUE_LEN)), self.files)
+        expect(f"files listed in {path}", sizes.count(str(VALUE_LEN)), LISTED_FILES)
         return seconds
 
 
 class FirstList(List):
-    """Lists a directory that another machine has written, once."""
+    """Lists a directory that another machine has just written, once."""
 
     def prepare(self, system, settings):
-        mount = system.mount(system.leader)
-        directories = [mount / f"{self.name}{turn}" for turn in range(self.turns(settings))]
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(self.fill, directories))
+        pass
 
     def measure(self, system, settings, turn):
+        self.fill(system, f"{self.name}{turn}")
         return self.run_once(system.mount(system.follower) / f"{self.name}{turn}")
 
 
@@ -355,29 +355,33 @@ def write_tree(directory, files):
 
 
 class Tar(Workload):
-    def prepare(self, system, settings):
-        source = system.directory / "tree"
-        write_tree(source, TREE_FILES)
-        run("tar", "-c", "-f", system.directory / "tree.tar", "-C", source, ".")
+    files = TAR_FILES
 
-    def command(self, system, settings, target):
-        return ["tar", "-x", "-f", system.directory / "tree.tar", "-C", target]
+    def prepare(self, system, settings):
+        source = system.directory / self.name
+        write_tree(source, self.files)
+        run("tar", "-c", "-f", f"{source}.tar", "-C", source, ".")
+
+    def command(self, settings, source, target):
+        return ["tar", "-x", "-f", f"{source}.tar", "-C", target]
 
     def measure(self, system, settings, turn):
         target = system.mount(system.follower) / f"{self.name}{turn}"
         target.mkdir()
         system.list_everywhere([target.name])
-        name, contents = tree(TREE_FILES)[-1]
+        name, contents = tree(self.files)[-1]
         self.written[system] = f"{target.name}/{name}", contents
-        return timed(*self.command(system, settings, target))[0]
+        return timed(*self.command(settings, system.directory / self.name, target))[0]
 
 
 class Import(Tar):
+    files = IMPORTED_FILES
+
     def applies_to(self, system):
         return isinstance(system, Huffleraft)
 
-    def command(self, system, settings, target):
-        return [settings.huffctl, "import", system.directory / "tree", target]
+    def command(self, settings, source, target):
+        return [settings.huffctl, "import", source, target]
 
 
 class GitStatus(Command):
@@ -425,12 +429,18 @@ class Profile(NamedTuple):
     title: str
     slow_disks: bool
     round_trip_ms: int
-    rows: list
+    groups: list  # Each is a row, or a list of rows that take turns with each other.
+
+    def rows(self):
+        return [row for group in self.row_groups() for row in group]
+
+    def row_groups(self):
+        return [group if isinstance(group, list) else [group] for group in self.groups]
 
 
 READ = Loop("read", "Open, read, close", "read")
 CAT = Cat("cat", "`cat a/b/c/key`")
-LIST_100 = List("ls", "`ls -l` of 100 files", 100, SLOW_TURNS)
+LIST = List("ls", f"`ls -l` of {LISTED_FILES} files")
 MIX = Loop("mix", "90 % reads, 10 % overwrites", "mix")
 OVERWRITE = Loop("overwrite", "Overwrite", "overwrite")
 DEEP = Loop("overwrite-deep", "Overwrite `a/b/key`", "overwrite", path="a/b/key")
@@ -444,31 +454,25 @@ WRITERS = [
     Loop(f"overwrite-{n}", f"Overwrite, {n} threads", "overwrite", threads=n) for n in (8, 64)
 ]
 WRITE = LeaderWrite("write", "Write to an open file at the leader", "write")
-TAR_TITLE = f"`tar x` of {TREE_FILES:,} files"
-IMPORT = Import("import", "`huffctl import` of the same files")
+TAR = Tar("tar", f"`tar x` of {TAR_FILES} files")
+IMPORT = Import("import", f"`huffctl import` of {IMPORTED_FILES:,} files")
 
 PROFILES = {
     "fast": Profile("Fast disk and network", False, 0, [
-        READ,
-        Loop("read-deep", "The same at depth 6", "read", path="a/b/c/d/e/f/key"),
+        [READ, Loop("read-deep", "The same at depth 6", "read", path="a/b/c/d/e/f/key")],
         Loop("read-8", "Open, read, close, 8 threads", "read", threads=8),
-        List("ls", "`ls -l` of 1,000 files, repeated", 1000),
-        FirstList("ls-first", "`ls -l` of 1,000 files, first time", 1000, SLOW_TURNS),
+        LIST,
+        FirstList("ls-first", "The same, for the first time"),
         GitStatus("git", f"`git status` of {REPOSITORY_FILES} files"),
         *BUSY_READS,
         MIX,
-        OVERWRITE,
-        DEEP,
+        [OVERWRITE, DEEP, Create("create", "Create", "create"), REPLACE, SAVE],
         *WRITERS,
         WRITE,
-        Create("create", "Create", "create"),
-        REPLACE,
-        SAVE,
         Loop("lock", "`flock` and unlock", "lock"),
-        Tar("tar", TAR_TITLE, SLOW_TURNS),
+        TAR,
         IMPORT,
-        Tool("put", "`huffctl put`, `etcdctl put`"),
-        Tool("get", "`huffctl get`, `etcdctl get`"),
+        [Tool("put", "`huffctl put`, `etcdctl put`"), Tool("get", "`huffctl get`, `etcdctl get`")],
         Loop("stat", "`stat`", "stat"),
         Loop("append", "Append", "append"),
         Loop("big", "Overwrite with 1 MiB", "big"),
@@ -477,19 +481,16 @@ PROFILES = {
         SlowLeader("slow-leader", f"Overwrite, {SLOW_SYNC_MS} ms sync at the leader", "overwrite"),
     ]),
     "slow": Profile(f"{SLOW_SYNC_MS} ms sync, 1 ms round trip", True, 1, [
-        READ, CAT, LIST_100, *BUSY_READS, MIX, OVERWRITE, DEEP, *WRITERS, WRITE, REPLACE, SAVE,
-        Tar("tar", TAR_TITLE, turns_max=1), IMPORT,
+        READ, CAT, LIST, *BUSY_READS, MIX, [OVERWRITE, DEEP, REPLACE, SAVE], *WRITERS, WRITE, TAR, IMPORT,
     ]),
     "distant": Profile("Fast disk, 20 ms round trip", False, 20, [
         CAT,
-        LIST_100,
+        LIST,
         Loop("stat-1", "`stat`", "stat"),
         Latency("stat-8", "`stat`, in each of 8 threads", "stat", threads=8),
         *BUSY_READS,
-        OVERWRITE,
-        MonitoredOverwrite("overwrite-monitored", "The same, other nodes read once a second"),
-        DEEP,
-        SAVE,
+        [OVERWRITE, DEEP, SAVE],
+        MonitoredOverwrite("overwrite-monitored", "Overwrite, other nodes read once a second"),
     ]),
 }
 EXTRA_ROWS = ["stat", "append", "big", "read-64"]  # Measured only on request.

@@ -58,7 +58,8 @@ struct db_config {
 	uint8_t rarely_read;
 	/*
 	 * Bit N promises that no range deletion has ever covered a key whose
-	 * first byte is N. With an old RocksDB, other keys are slower to scan.
+	 * first byte is N. With an old RocksDB, other keys can be slower to
+	 * scan.
 	 */
 	uint32_t rangeless;
 	bool rewrite_tables; /* Convert other table formats; may take 20 s. */

@@ -16,6 +16,8 @@ struct db {
 	char *clone; /* A temporary clone that is open instead, or NULL. */
 	enum db_mode mode;
 	uint32_t rangeless; /* As in db_config. */
+	/* Bit N is set before any range deletion over the first byte N. */
+	_Atomic uint32_t ranged;
 	rocksdb_t *db;
 	rocksdb_options_t *options;
 	rocksdb_block_based_table_options_t *table_options;

@@ -10,7 +10,8 @@
  * Before RocksDB 8.7 (SCANS_DROP_ERRORS), an iterator that applies range
  * deletions can drop a read error, and go on without the rest of that level;
  * see facebook/rocksdb pull requests 11782 and 11786. There, our iterators
- * ignore range deletions, and look up each key that one may cover.
+ * ignore range deletions, and look up each key that one may cover. Most
+ * databases have none, and then need no lookups.
  *
  * Thread: any; db_compact_prepare() and db_compact() one at a time. RocksDB
  * starts its own threads on open.
@@ -459,6 +460,18 @@ static void make_private_directory(const char *dir)
 	}
 }
 
+/* Also returns true if a table cannot be read. */
+static bool tables_have_ranges(const struct db *db)
+{
+	char *text = rocksdb_property_value(
+		db->db, "rocksdb.aggregated-table-properties");
+	const bool has_none =
+		text != NULL && strstr(text, "# range deletions=0;") != NULL;
+
+	rocksdb_free(text);
+	return !has_none;
+}
+
 int db_open(struct db **out, const struct db_config *config, struct err *err)
 {
 	struct db *db;
@@ -500,6 +513,9 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	}
 	if (config->rewrite_tables) {
 		db_table_rewrite(db);
+	}
+	if (SCANS_DROP_ERRORS && tables_have_ranges(db)) {
+		db->ranged = UINT32_MAX;
 	}
 	*out = db;
 	return 0;
@@ -716,11 +732,20 @@ static uint32_t rangeless_bit(unsigned first)
 	return first < UINT32_WIDTH ? 1U << first : 0;
 }
 
-static bool needs_lookups(const struct db *db, const uint8_t *prefix,
-			  size_t len)
+static bool may_need_lookups(const struct db *db, const uint8_t *prefix,
+			     size_t len)
 {
 	return SCANS_DROP_ERRORS && db->mode != DB_VERIFY &&
 	       (len == 0 || (db->rangeless & rangeless_bit(prefix[0])) == 0);
+}
+
+/* Returns true if an open snapshot can have a range deletion at the prefix. */
+static bool may_have_ranges(const struct db *db, const uint8_t *prefix,
+			    size_t len)
+{
+	const uint32_t bit = len > 0 ? rangeless_bit(prefix[0]) : 0;
+
+	return bit == 0 || (atomic_load(&db->ranged) & bit) != 0;
 }
 
 /* RocksDB's iterator copies the options, which then serve the lookups. */
@@ -745,9 +770,11 @@ static struct db_iter *open_iter(struct db *db, rocksdb_readoptions_t *options,
 	struct db_iter *iter = check_calloc(1, sizeof(*iter) + 2 * prefix_len);
 
 	iter->db = db;
-	iter->looks_up_keys = needs_lookups(db, prefix, prefix_len);
-	if (iter->looks_up_keys && at == NULL) {
-		at = iter->own_snapshot = db_snapshot_open(db);
+	if (may_need_lookups(db, prefix, prefix_len)) {
+		if (at == NULL) {
+			at = iter->own_snapshot = db_snapshot_open(db);
+		}
+		iter->looks_up_keys = may_have_ranges(db, prefix, prefix_len);
 	}
 	iter->cache_version = at == NULL ? record_cache_version(&db->records)
 					 : at->cache_version;
@@ -958,6 +985,7 @@ int db_write(struct db *db, const struct db_batch *batch, struct err *err)
 	char *message = NULL;
 
 	CHECK((batch->range_bits & db->rangeless) == 0);
+	(void)atomic_fetch_or(&db->ranged, batch->range_bits);
 	disable_perf_counters();
 	record_cache_begin_write(&db->records, changes);
 	rocksdb_write(db->db, db->no_wal, batch->batch, &message);

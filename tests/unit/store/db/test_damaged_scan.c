@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "store/base/check.h"
-#include "store/db/db.h"
+#include "store/db/db_i.h"
 #include "tests/lib/fixtures/tempdir.h"
 #include "tests/lib/test.h"
 
@@ -195,6 +195,26 @@ TEST(a_scan_does_not_see_a_later_range_deletion, FIXTURE)
 	assert_int_equal(expect_records(&before, iter, RANGED), 0);
 	db_iter_close(iter);
 	db_close(f->db);
+}
+
+TEST(scans_need_lookups_only_from_the_first_range_deletion_on, FIXTURE)
+{
+	struct db_iter *iter;
+
+	assert_int_equal(db_remove(f->dir), 0);
+	memset(f->versions, 0, sizeof(f->versions));
+	assert_int_equal(open_db(f, DB_READ_WRITE), 0);
+	put_keys(f, RANGED, 0, KEYS);
+	db_close(f->db);
+	assert_int_equal(open_db(f, DB_READ_WRITE), 0);
+	assert_int_equal(f->db->ranged, 0);
+
+	delete_range(f, 14, 30);
+	iter = db_iter_open(f->db, NULL, &(uint8_t){RANGED}, 1);
+	assert_int_equal(expect_records(f, iter, RANGED), 0);
+	db_iter_close(iter);
+	db_close(f->db);
+	assert_int_equal(scan_all(f), 0);
 }
 
 TEST(a_scan_of_a_damaged_table_is_whole_or_fails, FIXTURE)

@@ -74,6 +74,24 @@ hard_links() {
 	done
 }
 
+# Such a watch cannot resume, so it must keep its descriptor.
+read_only_reload() {
+	must "a tree is linked" change 'mkdir here there && echo 1 >there/config && ln there/config here/config'
+	must "the mount is bound read-only" eval 'mkdir "$WORK/ro" && mount --bind -o ro "$MNT" "$WORK/ro"'
+	track_mount "$WORK/ro"
+	background ro "$HUFFCTL" watch "$WORK/ro/here" -- echo ran
+	must "a watch starts there" prints ro ran
+	must "the node reloads" ctl_here reload
+	must "two directories change" change 'echo 1 >there/key && mkdir here/next'
+	check "a watch on a read-only mount loses no event at a reload" prints ro "create here/next"
+	check "that watch reports no gap" lacks gap cat "$WORK/ro.out"
+	must "the node reloads again" ctl_here reload
+	must "the link is written" change 'echo 2 >there/config'
+	check "a write to a hard link just after a reload gives a gap there" prints ro "gap read-only"
+	must "the watch ends" ends_on ro TERM 143
+	must "the bind mount goes" umount "$WORK/ro"
+}
+
 # A reload ends the wait as its 30 seconds would.
 prints_after_reload() {
 	ctl_here reload && grep "$1" "$WORK/loop.out"
@@ -131,7 +149,7 @@ other_cluster() {
 }
 
 must "a node starts" start_node --keep-mount
-[ $# != 0 ] || set -- hard_links swapped_link paths_without_events other_cluster
+[ $# != 0 ] || set -- hard_links read_only_reload swapped_link paths_without_events other_cluster
 for scenario; do
 	"$scenario"
 done

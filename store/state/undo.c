@@ -608,7 +608,8 @@ void undo_save_blocks(struct delta *delta, const struct inode *inode,
 /*
  * Estimates how many of a file's first `size` bytes are not in holes. The
  * result may be a little high: the walk skips ahead in long runs of blocks,
- * because the apply thread must not read them all.
+ * because the apply thread must not read them all. It also stops at `size`,
+ * because an old RocksDB would read the blocks that a truncation has deleted.
  */
 static uint64_t stored_bytes(struct delta *delta, uint64_t ino, uint64_t size)
 {
@@ -633,6 +634,9 @@ static uint64_t stored_bytes(struct delta *delta, uint64_t ino, uint64_t size)
 		bytes += walk.len + leap * BLOCK_SIZE;
 		run += leap + 1;
 		next = block + leap + 1;
+		if (next * BLOCK_SIZE >= size) {
+			break;
+		}
 		key_block(&key, ino, (uint32_t)next);
 		walk_seek(&walk, &key);
 	}

@@ -301,6 +301,43 @@ TEST(the_holes_of_a_removed_file_take_no_room, FIXTURE)
 	assert_int_equal(byte_at(f, before, "a", GIB - 1), 'a');
 }
 
+/* Returns the bytes that this thread has read, or -1. */
+static long long bytes_read(void)
+{
+	FILE *io = fopen("/proc/thread-self/io", "re");
+	char line[64];
+	const bool has_line =
+		io != NULL && fgets(line, sizeof(line), io) != NULL;
+
+	if (io != NULL) {
+		(void)fclose(io);
+	}
+	return has_line ? strtoll(line + strlen("rchar:"), NULL, 10) : -1;
+}
+
+TEST(a_removal_reads_no_blocks_that_a_truncation_has_deleted, FIXTURE)
+{
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	static char data[MIB];
+	unsigned seed = 1;
+	long long before;
+
+	for (size_t i = 0; i < MIB; i++) {
+		data[i] = (char)(rand_r(&seed) >> 7);
+	}
+	for (uint64_t at = 0; at < 20 * MIB; at += MIB) {
+		assert_int_equal(fixture_write(f, ino, at, data, MIB, 0), 0);
+	}
+	assert_int_equal(fixture_resize(f, ino, 100 * KIB), 0);
+	reopen(f, (struct history_limits){100 * HOUR_MS, GIB, 0});
+	before = bytes_read();
+	if (before < 0) {
+		SKIP_BECAUSE("this kernel does not count reads");
+	}
+	(void)remove_file(f, "a");
+	assert_in_range(bytes_read() - before, 0, MIB);
+}
+
 /* Overwrites a file every 10 s for five hours. Returns the first revision. */
 static uint64_t make_gaps(struct store_fixture *f)
 {

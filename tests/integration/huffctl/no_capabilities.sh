@@ -45,6 +45,8 @@ done
 check "the past cannot be listed" is_denied 'ls .rev'
 check "no member can be added" is_denied 'mkdir .join/127.0.0.1:1'
 check "huffctl names the missing capability" exits_with 77 CAP_DAC_OVERRIDE weak "$HUFFCTL" log "$MNT"
+check "a refused backup names the capability" exits_with 77 CAP_DAC_OVERRIDE \
+	weak "$HUFFCTL" snapshot save --mount "$MNT" "$WORK/backup"
 
 check "it can read the status" weak "$HUFFCTL" status "$MNT"
 check "it can put its own key" weak "$HUFFCTL" put "$MNT/own/key" first

@@ -54,6 +54,10 @@ hard_links() {
 	must "the file's mode changes after that reload" change 'chmod 640 one/config'
 	check "a watch sees a hard link after a reload" is "modify two/config,attrib two/config" events root two
 	check "a watch of another directory reports nothing" is "" events other other
+	must "a file with long names is linked" change 'long=$(printf %0200d 1) && mkdir busy && : >busy/a$long && ln busy/a$long busy/b$long'
+	before=$(revision)
+	must "that file is written often" change 'for i in $(seq 100); do echo >>"$(echo busy/a*)"; done'
+	check "a busy file with two names elsewhere ends no wait" is quiet waits other "$before"
 
 	before=$(revision)
 	must "the first name goes after a write" change 'echo 3 >one/config && rm -r one'

@@ -60,8 +60,7 @@ static int path_of(struct store *store, const struct store_name *name,
 				  name->bytes);
 }
 
-/* Returns true if the history shows that any other name is from a later move.
- */
+/* Returns true if the history shows that the file then had only one name. */
 static bool had_one_name(struct store *store, const struct event *event)
 {
 	struct inode inode = {.nlink = 0};

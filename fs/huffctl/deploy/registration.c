@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "fs/huffctl/client/below.h"
+#include "fs/huffctl/client/control.h"
 #include "store/base/check.h"
 #include "store/base/file.h"
 #include "store/base/text.h"
@@ -96,28 +97,46 @@ void registration_decode(int dir, const char *name, json_t *json,
 	out->takes_turns = takes_turns;
 }
 
-void registration_store(int dir, const char *name, const json_t *old,
-			const json_t *json)
-{
-	const char *text = json_dumps(json, 0);
-	int fd;
+struct writing {
+	int dir;
+	const char *name;
+	const char *text;
+	bool is_intact;
+};
 
-	CHECK(text != NULL);
-	if (intact_revision(dir, name) == 0) {
-		/* Another user may have it open. */
-		step_must_syscall(
-			unlinkat(dir, name, 0) == 0 || errno == ENOENT ? 0 : -1,
-			"remove the report", name);
-	} else if (json_equal(old, json)) {
-		return;
+static int write_registration(const void *writing, struct err *)
+{
+	const struct writing *w = writing;
+	int fd;
+	int rv;
+
+	/* Another user may have it open. */
+	if (!w->is_intact && unlinkat(w->dir, w->name, 0) != 0 &&
+	    errno != ENOENT) {
+		return -errno;
 	}
 	/* The mount makes the open and the first write one change. */
 	(void)umask(077);
-	fd = step_must_syscall(openat(dir, name,
-				      O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW,
-				      0600),
-			       "write the report", name);
-	step_must_errno(file_write_all(fd, text, strlen(text)),
-			"write the report", name);
-	step_must_syscall(close(fd), "write the report", name);
+	fd = openat(w->dir, w->name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW,
+		    0600);
+	rv = fd < 0 ? -errno : file_write_all(fd, w->text, strlen(w->text));
+	return rv == 0 && close(fd) != 0 ? -errno : rv;
+}
+
+int registration_store(const char *mount, int dir, const char *name,
+		       const json_t *old, const json_t *json, struct err *err)
+{
+	const struct writing w = {dir, name, json_dumps(json, 0),
+				  intact_revision(dir, name) != 0};
+	const struct control_change change = {.action = CONTROL_CALL,
+					      .file = name,
+					      .subject = name,
+					      .call = write_registration,
+					      .ctx = &w};
+
+	CHECK(w.text != NULL);
+	if (w.is_intact && json_equal(old, json)) {
+		return 0;
+	}
+	return control_apply(mount, &change, err);
 }

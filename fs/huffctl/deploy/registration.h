@@ -36,6 +36,9 @@ json_t *registration_encode(const struct deployment *d, const char *member);
 void registration_decode(int dir, const char *name, json_t *json,
 			 struct registration *out);
 
-/* Writes the file, unless it is intact and `old` equals `json`. */
-void registration_store(int dir, const char *name, const json_t *old,
-			const json_t *json);
+/*
+ * Writes the file, unless it is intact and `old` equals `json`.
+ * Errors: those of control_apply().
+ */
+int registration_store(const char *mount, int dir, const char *name,
+		       const json_t *old, const json_t *json, struct err *err);

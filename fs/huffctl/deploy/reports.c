@@ -109,6 +109,16 @@ owner_of(const struct item *it, const struct report *node, const char *suffix)
 	return member;
 }
 
+static void must_write(const struct deployment *d, int rv,
+		       const struct err *err)
+{
+	if (rv != 0) {
+		step_fail(err->exit_status,
+			  "cannot write to %s/" DEPLOY_REPORTS_DIR ": %s",
+			  d->source.mount, err->text);
+	}
+}
+
 /* Stores one of the deployment's files, or removes it if `value` is NULL. */
 static void store(const struct deployment *d, const char *suffix,
 		  const json_t *value)
@@ -140,11 +150,7 @@ static void store(const struct deployment *d, const char *suffix,
 							     : NULL),
 		0);
 	CHECK(change.argument != NULL);
-	if (control_apply(d->source.mount, &change, &err) != 0) {
-		step_fail(err.exit_status,
-			  "cannot write to %s/" DEPLOY_REPORTS_DIR ": %s",
-			  d->source.mount, err.text);
-	}
+	must_write(d, control_apply(d->source.mount, &change, &err), &err);
 }
 
 void reports_register(void *deployment)
@@ -155,11 +161,15 @@ void reports_register(void *deployment)
 	const json_t *value = registration_encode(d, node.name);
 	char path[NAME_MAX];
 	const char *name = path + sizeof(DEPLOY_REPORTS_DIR);
+	struct err err;
+	int rv;
 
 	step_must_errno(value == NULL ? -EILSEQ : 0, "register",
 			d->source.relative);
 	format_own_path(d, &node, "", path);
-	registration_store(dir, name, load(dir, name), value);
+	rv = registration_store(d->source.mount, dir, name, load(dir, name),
+				value, &err);
+	must_write(d, rv, &err);
 }
 
 void reports_publish_edit(void *deployment)

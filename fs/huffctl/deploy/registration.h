@@ -1,7 +1,7 @@
 /*
  * A deployment's registration in the mount (reports.h): a JSON object with
  * "directory" and "source", its member's "name", and the other arguments of
- * deploy add. Before 0.19.0 it had only the first two.
+ * deploy add. An older huffctl wrote only the first two.
  *
  * The commands can contain a token, and deploy copy runs them as root. So a
  * registration is used only through the descriptor of its private directory.

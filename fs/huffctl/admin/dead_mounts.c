@@ -116,8 +116,8 @@ static bool append(char list[LIST_MAX], const char *pid)
 	return (size_t)n < room;
 }
 
-/* Returns true unless the process's namespace is hidden or was seen before. */
-static bool is_first_of_namespace(const char *pid)
+/* Notes the process's namespace. Returns false if it is hidden or was noted. */
+static bool note_namespace(const char *pid)
 {
 	static ino_t *seen; /* Exit frees it. */
 	static size_t n;
@@ -147,9 +147,8 @@ static void search(void *list)
 	while ((entry = readdir(processes)) != NULL) {
 		const char *pid = entry->d_name;
 
-		if (isdigit((unsigned char)pid[0]) &&
-		    is_first_of_namespace(pid) && has_dead_mount(pid, &own) &&
-		    !append(list, pid)) {
+		if (isdigit((unsigned char)pid[0]) && note_namespace(pid) &&
+		    has_dead_mount(pid, &own) && !append(list, pid)) {
 			return;
 		}
 	}

@@ -22,8 +22,8 @@ enum copy_state { COPY_DUE, COPY_DONE, COPY_FAILED };
 /* One deployment to copy. */
 struct copy {
 	struct deploy_unit unit;
-	const struct reports_row
-		*row; /* NULL: it is from this machine's file. */
+	/* NULL if it is from this machine's file. */
+	const struct reports_row *row;
 	enum copy_state state;
 };
 
@@ -159,7 +159,7 @@ static void check_registration(const struct copy *c)
 
 /*
  * Returns true if it is registered here, its unit runs, and its service has
- * accepted files of this cluster. It enters the work directory.
+ * accepted files of this cluster. Call it in the work directory.
  */
 static bool is_set_up(const struct deployment *d, const char *relative)
 {
@@ -173,8 +173,8 @@ static bool is_set_up(const struct deployment *d, const char *relative)
 			strcmp(row->directory, d->directory) == 0;
 	}
 	return is_registered && !deploy_unit_is_off(d->directory) &&
-	       access(d->directory, F_OK) == 0 && chdir(d->work) == 0 &&
-	       !work_has(WORK_EDIT) && !work_has(WORK_RELOAD) &&
+	       access(d->directory, F_OK) == 0 && !work_has(WORK_EDIT) &&
+	       !work_has(WORK_RELOAD) &&
 	       list_load(WORK_BASE).origin == stage_origin(&r->node, relative);
 }
 
@@ -207,7 +207,8 @@ static void examine(void *copy)
 			ERR_EXIT_FAILURE,
 			"it is deployed here with other arguments, and stays so; to replace those, run huffctl deploy remove on it first");
 	}
-	if (is_same && is_set_up(&d, tail + strspn(tail, "/"))) {
+	if (is_same && chdir(d.work) == 0 &&
+	    is_set_up(&d, tail + strspn(tail, "/"))) {
 		c->state = COPY_DONE;
 	}
 }

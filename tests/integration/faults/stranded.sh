@@ -56,7 +56,11 @@ start_programs() {
 	run_in "$1" watch 'exec "$HUFFCTL" watch --wait "$0/app" -- cat "$0/app/value"'
 	run_in "$1" lock "exec \"\$HUFFCTL\" lock \"\$0/$1.lock\" -- echo leading"
 	run_in "$1" deploy "exec \"\$HUFFCTL\" deploy run \"\$0/app\" \"\$WORK/$1-copy\""
-	job_says "$1-watch" old && poll holds "$WORK/$1-copy/value" old &&
+	run_in "$1" idle 'echo $$; exec sleep 600'
+}
+
+programs_run() {
+	job_says "$1-idle" '^[0-9]' && job_says "$1-watch" old && poll holds "$WORK/$1-copy/value" old &&
 		poll is_waiting "$1"
 }
 
@@ -64,10 +68,6 @@ start_programs() {
 hold_lock() {
 	start_job "$1-holder" 'exec flock "$1" sh -c "echo locked; exec sleep 600"' "$MNT/$1.lock"
 	job_says "$1-holder" locked
-}
-
-idle_pid() {
-	job_says "$1-idle" '^[0-9]' && cat "$WORK/$1-idle.out"
 }
 
 dead_mounts() {
@@ -84,9 +84,10 @@ must "a node starts" start_node --keep-mount
 must "it has a value" in_shell sh 'mkdir "$1/app" && echo old >"$1/app/value"' "$MNT"
 for where in $RETURNING $LOST; do
 	must "a lock is held for $where" hold_lock "$where"
-	must "programs run in $where" start_programs "$where"
-	run_in "$where" idle 'echo $$; exec sleep 600'
-	must "an idle process runs in $where" idle_pid "$where"
+	start_programs "$where"
+done
+for where in $RETURNING $LOST; do
+	must "programs run in $where" programs_run "$where"
 done
 run_in pinned late 'echo waiting; until [ -e "$WORK/go" ]; do sleep 0.05; done
 	exec "$HUFFCTL" watch --wait "$0/app"'

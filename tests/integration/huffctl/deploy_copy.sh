@@ -46,9 +46,14 @@ registration() {
 	limit grep -l "\"source\": \"$1\"" "$REPORTS"/*[0-9a-f]
 }
 
-# forge NAME SED-SCRIPT: edits the registration as root, which leaves it intact.
+# Keeps a copy of the registration of app, whose path is then $FILE.
+keep_registration() {
+	FILE=$(registration app) && limit cp "$FILE" "$WORK/kept"
+}
+
+# forge SED-SCRIPT: writes the kept registration anew as root, which leaves it intact.
 forge() {
-	file=$(registration "$1") && limit sed "$2" "$file" >"$WORK/forged" && limit cp "$WORK/forged" "$file"
+	limit rm "$FILE" && in_shell sh 'umask 077; sed "$1" "$2" >"$3"' "$1" "$WORK/kept" "$FILE"
 }
 
 arguments() {
@@ -93,13 +98,15 @@ choices() {
 
 # refuses_after WHAT SCRIPT: the script gets the registration's path.
 refuses_after() {
-	must "a deployment is registered anew" eval 'add_from_one app --check true && new_machine'
-	must "$1" in_shell sh "$2" "$(registration app)"
+	must "the registration is written anew" forge ""
+	must "$1" in_shell sh "$2" "$FILE"
 	check "copy refuses a registration after $1" exits_with 1 "another user may have changed" copy --yes one
 	check "nothing is deployed after $1" is "" ls -A "$LOCAL"
 }
 
 trust() {
+	must "a deployment is registered" eval 'add_from_one app --check true && new_machine && keep_registration'
+	check "copy accepts a registration that root has written" eval 'forge "" && exits_with 2 "--check true" copy one'
 	refuses_after "a change of its mode" 'chmod 666 "$1"'
 	refuses_after "a change of its owner and back" 'chown 65534 "$1" && chown 0 "$1"'
 	refuses_after "another user's write through an old descriptor" \
@@ -114,13 +121,13 @@ trust() {
 
 # refuses_forged WHAT SED-SCRIPT ERROR
 refuses_forged() {
-	must "a deployment is registered anew" eval 'limit rm -rf "$REPORTS" && add_from_one app --check true && new_machine'
-	must "the registration gets $1" forge app "$2"
+	must "the registration gets $1" forge "$2"
 	check "copy refuses $1" exits_with 1 "$3" copy --yes one
 	check "nothing is deployed with $1" is "" ls -A "$LOCAL"
 }
 
 checks() {
+	must "a deployment is registered" eval 'add_from_one app --check true && new_machine && keep_registration'
 	refuses_forged "a command of two lines" 's/"true"/"true\\ntrue"/' "one line of printable text"
 	refuses_forged "an option for a unit" 's/"service": ""/"service": "--user"/' "the name of one unit"
 	refuses_forged "a negative timeout" 's/60000/-1/' "--timeout"
@@ -141,8 +148,8 @@ secrets() {
 	check "with --yes, no message has the token" lacks "$TOKEN" eval 'copy --yes one 2>&1'
 	check "ps has seen the copy" grep "deploy copy" "$WORK/ps"
 	check "ps has not seen the token" hides "$TOKEN" "$WORK/shown" "$WORK/ps"
-	must "the machine is new again" eval 'deploy remove --mount "$M2" "$LOCAL/app" && new_machine'
-	must "the command gets invisible characters" forge app 's/"check": "/&: \\u200b#\\u001b[2K   /'
+	must "the machine is new again" eval 'deploy remove --mount "$M2" "$LOCAL/app" && new_machine && keep_registration'
+	must "the command gets invisible characters" forge 's/"check": "/&: \\u200b#\\u001b[2K   /'
 	check "copy shows them in octal" exits_with 2 ': \342\200\213#\033[2K\040\040 ps' copy one
 }
 

@@ -11,9 +11,8 @@
  *      |             v     GRANT  |  v           EXPIRY   v
  *      '----------> LATE ---------' LOST <------------ FAILED
  *                    |               ^                    | CLOSE
- *                    '---------------'                    v      DUE, EXPIRY
- *                     CHANGED, REFUSAL                 ENDING ------------>
- * NONE
+ *                    '---------------'       DUE, EXPIRY  v
+ *                     CHANGED, REFUSAL  NONE <-------- ENDING
  *
  * FAILURE also leads from NONE, WANTED and LATE to FAILED. CLOSE leads from all
  * other states to NONE.
@@ -71,7 +70,10 @@ enum claim_event {
 	CLAIM_EVENTS,
 };
 
-/* A request that neither passes nor asks is refused. */
+/*
+ * A request that neither passes nor asks is refused. One that has asked passes
+ * if the claim is HELD after the answer.
+ */
 enum claim_action {
 	DO_PASS = 1 << 0,   /* Serve the request that has caused the event. */
 	DO_ASK = 1 << 1,    /* Ask for the claim. The request waits. */

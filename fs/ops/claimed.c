@@ -315,8 +315,7 @@ static void doubt_resolved(struct request *r, int status)
 	}
 	if (status == -ESTALE) {
 		r->reason = lost_reason;
-		/* The kernel would look the name up again, and repeat the call.
-		 */
+		/* After -ESTALE, the kernel would repeat a call on a path. */
 		status = r->handle != NULL ? -ESTALE : -EIO;
 	}
 	r->claim.admitted(r, status);

@@ -12,8 +12,8 @@ import time
 
 sys.path.insert(0, sys.path[0] + "/../lib")
 import cells
-from databases import (HANG_SECONDS, BerkeleyDb, Lmdb, PlainTdb, RegisteredBerkeleyDb, Service,
-                       SqliteWal, Tdb)
+from databases import (HANG_SECONDS, BerkeleyDb, BerkeleyDbWorker, Lmdb, PlainTdb,
+                       RegisteredBerkeleyDb, Service, SqliteWal, Tdb)
 from mappers import get
 
 # {name: (class, commits in each step)}. LMDB alternates between two meta pages, so the
@@ -208,6 +208,18 @@ def succeeded_busy(site, first, node):
     site.finish(site.take_over(node))
 
 
+def idle_worker(site, first):
+    """A second process makes its first commit after the fault, with a new descriptor."""
+    worker = Service(BerkeleyDbWorker, site.cell.path(3), site.cell.local("reported"))
+    assert worker.is_open, "the worker fails before the fault"
+    for path in site.paths():
+        os.fsync(os.open(path, os.O_RDONLY))
+    site.work(first)
+    site.cell.outlast_fault()
+    first.kill()
+    site.finish(worker)
+
+
 # ---- The matrix --------------------------------------------------------
 
 
@@ -240,7 +252,8 @@ MATRIX = {
     "outage": (OUTAGE, DURABLE),
     "stop": (ENDED_DAEMON, DATABASES),
     "crash": (ENDED_DAEMON, DURABLE),
-    "kept_mount": (ENDED_DAEMON, ["bdb"]),  # The others' locks would end the mount.
+    # The others' locks would end the mount.
+    "kept_mount": (ENDED_DAEMON | named(idle_worker), ["bdb"]),
 }
 
 

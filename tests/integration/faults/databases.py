@@ -83,6 +83,12 @@ class RegisteredBerkeleyDb(BerkeleyDb):
     FLAGS = BerkeleyDb.FLAGS | bdb.DB_REGISTER
 
 
+class BerkeleyDbWorker(BerkeleyDb):
+    """It joins another process's environment, and opens the log at its first commit."""
+
+    FLAGS = BerkeleyDb.FLAGS & ~bdb.DB_RECOVER
+
+
 class SqliteWal:
     def __init__(self, directory):
         self.db = sqlite3.connect(directory + "data.sqlite", isolation_level=None)

@@ -118,7 +118,7 @@ def keeps_mapping(cell, pages):
 # ---- The power cut -----------------------------------------------------
 
 
-@under("pause", "outage", "stop")
+@under("pause", "outage", "stop", "kept_mount")
 def a_lost_mapping_raises_sigbus(cell):
     """The mapper holds no lock, and nobody else uses the file."""
     _, pages = store(cell)
@@ -254,6 +254,18 @@ def a_write_back_outlasts_a_short_outage(cell):
     cell.await_repair()
     assert not has_failed(), "the write-back has failed"
     keeps_mapping(cell, pages)
+
+
+@under("kept_mount")
+def a_crash_spares_mappings_that_cannot_write(cell):
+    put(cell.path(3, "mapped"), b"old")
+    fd = opened(cell.path(3, "mapped"))
+    shared = mmap.mmap(fd, 0, prot=mmap.PROT_READ)
+    private = mmap.mmap(fd, 0, mmap.MAP_PRIVATE)
+    cell.outlast_fault()
+    for pages, value in ((shared, b"one"), (private, b"two")):
+        os.pwrite(opened(cell.path(1, "mapped")), value, 0)
+        until(lambda: pages[:] == value)
 
 
 def spares_bystander(cell, uid):

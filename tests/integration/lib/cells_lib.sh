@@ -143,3 +143,14 @@ restart_after() {
 fault_stop() {
 	restart_after stop_node_of
 }
+
+# The keeper replaces a crashed daemon.
+fault_kept_mount() {
+	start_three --keep-mount
+	start_cells
+	select_node 3
+	must "the daemon of n3 crashes" crash_daemon
+	fault_has_begun
+	must "n3 returns" node_serves 3
+	fault_is_over
+}

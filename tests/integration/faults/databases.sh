@@ -22,9 +22,17 @@ PATTERN=${1:-.}
 [ $# = 0 ] || shift
 NODE_OPTIONS="--insecure --request-timeout 3s $*"
 
+options_for() {
+	case $1 in
+	reload) echo --keep-mount --request-timeout 60s ;;
+	short_outage) echo --request-timeout 60s ;;
+	pause | partition) echo --session-timeout 5s ;;
+	kept_mount) echo --keep-mount ;;
+	esac
+}
+
 # Unlike a paused node, node 3 lets its programs' calls time out.
 fault_partition() {
-	start_three --session-timeout 5s
 	start_cells
 	lose_session alone 3
 	heal
@@ -34,7 +42,6 @@ fault_partition() {
 
 # No node has a quorum, so write-backs fail, and all sessions stay.
 fault_outage() {
-	start_three
 	start_cells
 	must "the network fails" eval 'alone 3 && alone 2'
 	must "n3 loses its quorum" poll lacks_quorum

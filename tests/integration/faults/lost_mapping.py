@@ -337,4 +337,5 @@ def no_write_reads_its_callers_mappings_while_nothing_is_mapped(cell):
     until(inspections)  # The search can find one.
 
 
-cells.main(dict(sorted(CASES.items())))
+# Only a pause needs a cluster of its own, so it comes last.
+cells.main({name: CASES[name] for name in sorted(CASES, key=lambda n: (n.startswith("pause."), n))})

@@ -4,7 +4,8 @@
 # lost_mapping.py has the cases, and databases.sh does the same with real databases.
 #
 # Usage: lost_mapping.sh [PATTERN [OPTION...]]
-#   PATTERN  selects cases by name, as ^pause or clean_stop do
+#   PATTERN  selects cases by name, as ^pause or clean_stop do, and . selects all;
+#            default: the quick ones
 #   OPTION   for every node
 
 # shellcheck disable=SC2317 # The faults are called by name.
@@ -15,10 +16,19 @@
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can run programs as another user"
-PATTERN=${1:-.}
+# The cases of an outage repeat those of a pause, and some wait for the request timeout.
+QUICK='^(kept_mount|none|pause|reload|short_outage|stop|traced)\.|^outage\.the_mapper_changes'
+PATTERN=${1:-$QUICK}
 [ $# = 0 ] || shift
 NODE_OPTIONS="--config $WORK/conf $*"
 chmod 755 "$WORK"
+
+options_for() {
+	case $1 in
+	pause) echo --session-timeout 5s ;;
+	*) echo --keep-mount ;;
+	esac
+}
 
 set_timeout() {
 	echo "request-timeout = $1" >"$WORK/conf"
@@ -26,7 +36,6 @@ set_timeout() {
 
 # Node 3 lacks a quorum until its write-backs fail. Its timeout is short only meanwhile.
 fault_outage() {
-	start_three --keep-mount
 	start_cells
 	set_timeout 3s
 	must "n3 gets a short timeout" poll reload "$(pid_of 3)"
@@ -40,9 +49,8 @@ fault_outage() {
 
 # Node 3 is traced, to show what a call costs.
 fault_traced() {
-	start_three
 	start_cells
-	strace -f -p "$(pid_of 3)" -e trace=openat -o "$WORK/trace" 2>"$WORK/tracer" &
+	strace -f -p "$(cat "$WORK/d3/LOCK")" -e trace=openat -o "$WORK/trace" 2>"$WORK/tracer" &
 	tracer=$!
 	track_pid "$tracer"
 	must "strace attaches" poll grep -q attached "$WORK/tracer"

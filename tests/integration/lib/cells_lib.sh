@@ -1,9 +1,12 @@
 # shellcheck shell=sh
 # Runs the cells of a Python file (see cells.py) on three nodes; source after keeper_lib.sh.
 #
-# A cell's name begins with its fault, which is a function fault_NAME. That starts a
-# cluster, and calls start_cells, fault_has_begun and fault_is_over in this order.
+# A cell's name begins with its fault, which is a function fault_NAME. That calls
+# start_cells, fault_has_begun and fault_is_over in this order.
 # The cells of one fault run side by side. The fault always hits node 3.
+#
+# The script's function `options_for FAULT` prints the options that the nodes need for a
+# fault. Successive faults with the same options share a cluster.
 
 # run_cells PYTHON FILE PATTERN: checks the cells whose names match the extended
 # regular expression.
@@ -12,25 +15,35 @@ run_cells() {
 	# shellcheck disable=SC2086 # A list of words.
 	limit $CELL_COMMAND | grep -E -- "$3" >"$WORK/selected"
 	must "a cell matches $3" test -s "$WORK/selected"
+	CLUSTER_OPTIONS=
 	# shellcheck disable=SC2013 # No name contains a space.
 	for FAULT in $(sed 's/\..*//' "$WORK/selected" | uniq); do
 		CELLS=$(grep "^$FAULT\." "$WORK/selected")
-		rm -rf "$WORK"/d[123] "$WORK/cells" && mkdir -m 777 "$WORK/cells"
+		rm -rf "$WORK/cells" && mkdir -m 777 "$WORK/cells"
+		provide_cluster "--session-timeout 10m $(options_for "$FAULT")"
 		"fault_$FAULT"
 		for cell in $CELLS; do
 			check "$cell" cell_passes "$cell"
 		done
-		check "$FAULT: the nodes stop" stop_cluster
 	done
+	check "the nodes stop" stop_cluster
 }
 
 cell_passes() {
 	WAIT_LIMIT=$TEST_TIMEOUT job_ends "cells/$1" 0
 }
 
-# start_three [OPTION...]: no session expires, unless an option says so.
-start_three() {
-	must "three nodes start" start_cluster 3 --session-timeout 10m "$@"
+# provide_cluster OPTIONS
+provide_cluster() {
+	if [ "$1" = "$CLUSTER_OPTIONS" ]; then
+		must "the nodes are still connected" all_connected 1 2 3
+		return
+	fi
+	[ -z "$CLUSTER_OPTIONS" ] || check "the nodes stop before the fault $FAULT" stop_cluster
+	rm -rf "$WORK"/d[123]
+	CLUSTER_OPTIONS=$1
+	# shellcheck disable=SC2086 # A list of words.
+	must "three nodes start" start_cluster 3 $CLUSTER_OPTIONS
 	can_map "$WORK/m1" || skip_all "this kernel has no shared mappings with direct I/O"
 }
 
@@ -95,14 +108,12 @@ resume_others() {
 # ---- Faults -----------------------------------------------------------
 
 fault_none() {
-	start_three
 	start_cells
 	fault_has_begun
 	fault_is_over
 }
 
 fault_reload() {
-	start_three --keep-mount --request-timeout 60s
 	start_cells
 	# shellcheck disable=SC2046 # huffctl must run in the node's network namespace.
 	must "n3 reloads" limit $(prefix_of 3) "$HUFFCTL" reload "$(pid_of 3)"
@@ -112,7 +123,6 @@ fault_reload() {
 
 # Node 3 lacks a quorum, but for less than the request timeout.
 fault_short_outage() {
-	start_three --request-timeout 60s
 	start_cells
 	pause_others
 	fault_has_begun
@@ -121,7 +131,6 @@ fault_short_outage() {
 }
 
 fault_pause() {
-	start_three --session-timeout 5s
 	start_cells
 	lose_session freeze "$(pid_of 3)"
 	kill -CONT "$(pid_of 3)"
@@ -131,11 +140,11 @@ fault_pause() {
 
 # restart_after FUNCTION: the function ends the node, which then starts again.
 restart_after() {
-	start_three
 	start_cells
 	must "n3 ends" "$1" 3
 	fault_has_begun
-	launch_node 3 --session-timeout 10m
+	# shellcheck disable=SC2086 # A list of words.
+	launch_node 3 $CLUSTER_OPTIONS
 	must "n3 returns" node_serves 3
 	fault_is_over
 }
@@ -146,7 +155,6 @@ fault_stop() {
 
 # The keeper replaces a crashed daemon.
 fault_kept_mount() {
-	start_three --keep-mount
 	start_cells
 	select_node 3
 	must "the daemon of n3 crashes" crash_daemon

@@ -124,8 +124,7 @@ moves "the holder's daemon hangs" 17000 signal_daemon STOP "$HOLDER"
 signal_daemon CONT "$OLD"
 check "it waits again" settle
 moves "the holder's daemon crashes" 12000 signal_daemon KILL "$HOLDER"
-with_options launch_node "$OLD"
-check "it waits again" settle
+check "its keeper restarts it, and it waits again" settle
 moves "the holder's node stops" 12000 stop_node_of "$HOLDER"
 with_options launch_node "$OLD"
 moves "a lost quorum ends the service" 25000 lose_quorum

@@ -23,7 +23,7 @@
  *   claim.h              the claims of mappings and running programs
  *   cleanup.h            unlocks and cancels that wait for a retry
  *   readdir.c            listings and their cookies
- *   control_file.h       open control files
+ *   control_file.h       open control files, and the paths of .ctl/watch
  *   waiter.h, .watch     the requests that wait; they are processed again
  *
  * These are rebuilt:
@@ -42,8 +42,7 @@
  *                        ESTALE
  *   hints and shortcuts  barrier_reuse.h, retries.h, surplus.h, fs/proc, the
  *                        last LOOKUPs of generation.h, root_local_until_ms,
- *                        open_order.h, refusals.h, the calls of failed_walks.h,
- *                        the paths to which .ctl/watch was narrowed
+ *                        open_order.h, refusals.h, the calls of failed_walks.h
  *   waits for a change   wait.h; they end early, and their callers repeat them
  *   reports              .error, the metrics, the warnings that are given once
  *

@@ -7,6 +7,7 @@
 
 #include "store/base/codec.h"
 #include "store/format/command.h"
+#include "store/format/event.h"
 
 enum {
 	HEAD_BYTES = 16,
@@ -43,6 +44,7 @@ static const struct {
 	[SAVED_WALK] = {NUMBERS(walk), 0},
 	[SAVED_RANGE] = {NUMBERS(range), 0},
 	[SAVED_CLAIM] = {NUMBERS(claim), 0},
+	[SAVED_SCOPE] = {NUMBERS(scope), EVENT_PATH_MAX},
 };
 
 /* Encodes or decodes the part of a record after its size and kind. */

@@ -53,6 +53,7 @@ enum saved_kind {
 	SAVED_WALK = 20, /* It also survives a crash. */
 	SAVED_RANGE = 21,
 	SAVED_CLAIM = 22,
+	SAVED_SCOPE = 23,
 	SAVED_KINDS,
 };
 
@@ -168,6 +169,14 @@ struct saved_control {
 };
 
 /*
+ * The bytes are a path to which .ctl/watch was narrowed. It follows the control
+ * file's record.
+ */
+struct saved_scope {
+	uint64_t handle;
+};
+
+/*
  * A request that waits. The bytes are the kernel's message, and the numbers
  * identify its queued LOCK command, if it has one.
  */
@@ -198,6 +207,7 @@ struct saved {
 		struct saved_listing listing;
 		struct saved_cookie cookie;
 		struct saved_control control;
+		struct saved_scope scope;
 		struct saved_request request;
 		struct saved_past past;
 		struct saved_walk walk;

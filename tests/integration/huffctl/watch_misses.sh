@@ -88,10 +88,12 @@ read_only_reload() {
 	must "the node reloads" ctl_here reload
 	must "two directories change" change 'echo 1 >there/key && mkdir here/next'
 	check "a watch on a read-only mount loses no event at a reload" prints ro "create here/next"
-	check "that watch reports no gap" lacks gap cat "$WORK/ro.out"
 	must "the node reloads again" ctl_here reload
-	must "the link is written" change 'echo 2 >there/config'
-	check "a write to a hard link just after a reload gives a gap there" prints ro "gap read-only"
+	must "the watch is paused" send ro STOP
+	must "the link is written and removed" change 'echo 2 >there/config && rm there/config'
+	must "the watch goes on" send ro CONT
+	check "that watch sees a write to a hard link just after a reload" prints ro "modify here/config"
+	check "that watch reports no gap" lacks gap cat "$WORK/ro.out"
 	must "the watch ends" ends_on ro TERM 143
 	must "the bind mount goes" umount "$WORK/ro"
 }

@@ -18,6 +18,8 @@ fi
 
 need_fuse
 [ -z "$SANITIZER" ] || skip_all "a sanitizer needs this machine's libraries"
+# A node that joins gets gigabytes, which the leader may have to compact first.
+WAIT_LIMIT=$((4 * WAIT_LIMIT))
 LIBS=$TRIXIE_ROOT/usr/lib/$(uname -m)-linux-gnu
 
 mkdir "$WORK/lib"

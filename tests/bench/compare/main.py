@@ -176,8 +176,9 @@ def take_turns(cells, settings):
     """Returns the times of each pair of a row and a system."""
     times = {cell: [] for cell in cells}
     end = time.monotonic() + settings.seconds * len(cells)
+    turns = settings.turns * max(row.turns_factor for row, _ in cells)
     for turn in itertools.count():
-        if turn >= settings.turns and time.monotonic() >= end:
+        if turn >= turns and time.monotonic() >= end:
             return times
         for row, system in random.sample(cells, len(cells)):
             signal.alarm(STEP_LIMIT_S)

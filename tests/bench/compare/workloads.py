@@ -53,6 +53,7 @@ class Workload:
     measure() in turns, and then check()."""
 
     threads = 1  # With more, the table shows operations per second.
+    turns_factor = 1  # Multiplies the least number of turns.
 
     def __init__(self, name, title):
         self.name = name
@@ -330,6 +331,8 @@ class List(Command):
 
 class FirstList(List):
     """Lists a directory that another machine has just written, once."""
+
+    turns_factor = 3  # A single listing varies much.
 
     def prepare(self, system, settings):
         pass

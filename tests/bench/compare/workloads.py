@@ -53,7 +53,7 @@ class Workload:
     measure() in turns, and then check()."""
 
     threads = 1  # With more, the table shows operations per second.
-    turns_factor = 1  # Multiplies the least number of turns.
+    turns_factor = 1  # Multiplies the least number of turns, for a row whose turns vary much.
 
     def __init__(self, name, title):
         self.name = name
@@ -168,6 +168,8 @@ class LeaderWrite(Loop):
 
 class ReadDuringWrites(Loop):
     """Reads while a follower on another machine overwrites another file."""
+
+    turns_factor = 4
 
     def __init__(self, name, title, at_leader):
         super().__init__(name, title, "read")
@@ -332,7 +334,7 @@ class List(Command):
 class FirstList(List):
     """Lists a directory that another machine has just written, once."""
 
-    turns_factor = 3  # A single listing varies much.
+    turns_factor = 3
 
     def prepare(self, system, settings):
         pass
@@ -359,6 +361,7 @@ def write_tree(directory, files):
 
 class Tar(Workload):
     files = TAR_FILES
+    turns_factor = 2
 
     def prepare(self, system, settings):
         source = system.directory / self.name

@@ -499,4 +499,5 @@ PROFILES = {
         MonitoredOverwrite("overwrite-monitored", "Overwrite, other nodes read once a second"),
     ]),
 }
-EXTRA_ROWS = ["stat", "append", "big", "read-64"]  # Measured only on request.
+# Measured only on request. In the reads during writes, two copies of one build can differ by 12 %.
+EXTRA_ROWS = ["stat", "append", "big", "read-64", "read-busy", "read-busy-leader"]

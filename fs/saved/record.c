@@ -7,7 +7,6 @@
 
 #include "store/base/codec.h"
 #include "store/format/command.h"
-#include "store/format/event.h"
 
 enum {
 	HEAD_BYTES = 16,
@@ -44,7 +43,7 @@ static const struct {
 	[SAVED_WALK] = {NUMBERS(walk), 0},
 	[SAVED_RANGE] = {NUMBERS(range), 0},
 	[SAVED_CLAIM] = {NUMBERS(claim), 0},
-	[SAVED_SCOPE] = {NUMBERS(scope), EVENT_PATH_MAX},
+	[SAVED_SCOPE] = {NUMBERS(scope), CONTROL_BYTES_MAX},
 };
 
 /* Encodes or decodes the part of a record after its size and kind. */

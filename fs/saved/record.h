@@ -169,8 +169,8 @@ struct saved_control {
 };
 
 /*
- * The bytes are a path to which .ctl/watch was narrowed. It follows the control
- * file's record.
+ * The bytes are the paths to which .ctl/watch was narrowed, each with its null
+ * byte. It follows the control file's record.
  */
 struct saved_scope {
 	uint64_t handle;

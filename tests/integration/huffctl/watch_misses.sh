@@ -98,6 +98,11 @@ read_only_reload() {
 	must "the bind mount goes" umount "$WORK/ro"
 }
 
+several_paths() {
+	check "a watch of several paths keeps them all at a reload" \
+		limit python3 "$(dirname "$0")/../lib/watch.py" keeps_paths "$MNT" "$MNT" "$HUFFCTL"
+}
+
 # A reload ends the wait as its 30 seconds would.
 prints_after_reload() {
 	ctl_here reload && grep "$1" "$WORK/loop.out"
@@ -155,7 +160,7 @@ other_cluster() {
 }
 
 must "a node starts" start_node --keep-mount
-[ $# != 0 ] || set -- hard_links read_only_reload swapped_link paths_without_events other_cluster
+[ $# != 0 ] || set -- hard_links read_only_reload several_paths swapped_link paths_without_events other_cluster
 for scenario; do
 	"$scenario"
 done

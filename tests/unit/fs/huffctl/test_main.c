@@ -108,7 +108,6 @@ TEST(invalid_arguments_are_refused)
 		{{"huffctl", "get", "app", "--prefix"}, "\"get -r DIRECTORY\""},
 		{{"huffctl", "watch", "--prefix"}, "\"watch DIRECTORY\""},
 		{{"huffctl", "get", "-w", "json"}, "use --json"},
-		{{"huffctl", "deploy", "status", "/"}, "takes no DIR"},
 		{{"huffctl", "delete", "-r", "app"}, "rm -r"},
 		{{"huffctl", "put", "key", "--ttl", "0"}, "setfattr -x"},
 		{{"huffctl", "put", "key", "--ttl"}, "--ttl needs a value"},

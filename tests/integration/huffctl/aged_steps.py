@@ -184,11 +184,11 @@ def log():
 
 
 def progress():
-    """On a read-only mount, the commands cannot skip the events of other paths."""
+    """If their filter is refused, the commands read the events of all paths."""
     def on_terminal(command):
-        return shell(f"unshare -m script -qec '{command}' /dev/null </dev/null")
+        return shell(f"script -qec '{command}' /dev/null </dev/null")
 
-    slowly = f"mount -o remount,bind,ro {MOUNT} && "
+    slowly = f"strace -f -o /dev/null -P {MOUNT}/.ctl/events -e inject=ioctl:error=ENOTTY "
     for command in ("huffctl log key", "huffctl undo key"):
         shown = on_terminal(slowly + command)
         line = rb"\r\033\[Kreading the history at revision \d+\.\.\.\r\033\[K"

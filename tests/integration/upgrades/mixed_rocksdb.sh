@@ -19,6 +19,7 @@ fi
 need_fuse
 [ -z "$SANITIZER" ] || skip_all "a sanitizer needs this machine's libraries"
 # A node that joins gets gigabytes, which the leader may have to compact first.
+CALL_LIMIT=$((4 * CALL_LIMIT)) # mkdir .join returns only after that.
 WAIT_LIMIT=$((4 * WAIT_LIMIT))
 LIBS=$TRIXIE_ROOT/usr/lib/$(uname -m)-linux-gnu
 

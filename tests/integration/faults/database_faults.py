@@ -234,12 +234,13 @@ def on_each_node(name, story, **arguments):
 
 HARMLESS = named(unharmed, unharmed_busy)
 LOST_SESSION = named(standby, standby_busy, alone, neighbour)
-OUTAGE = (on_each_node("killed", restarted, end=Service.kill) |
-          on_each_node("closed", restarted, end=Service.close) | named(synced) |
+RESTARTED = (on_each_node("killed", restarted, end=Service.kill) |
+             on_each_node("closed", restarted, end=Service.close))
+OUTAGE = (RESTARTED | named(synced) |
           {f"synced_and_awaited_{n}s": functools.partial(synced_and_awaited, seconds=n)
            for n in (2, 5, 8)})
 ENDED_DAEMON = (on_each_node("idle", succeeded) | on_each_node("busy", succeeded_busy) |
-                named(awaited))
+                named(awaited) | RESTARTED)
 DURABLE = [name for name in DATABASES if name != "tdb_plain"]
 
 # {fault: (stories, databases)}

@@ -15,6 +15,7 @@ fi
 
 . "$(dirname "$0")/../lib/lib.sh"
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+. "$(dirname "$0")/../lib/backup_lib.sh"
 
 need_fuse
 [ -z "$SANITIZER" ] || skip_all "a sanitizer needs this machine's libraries"
@@ -27,7 +28,6 @@ mkdir "$WORK/lib"
 ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"
 LOADER=$(echo "$LIBS"/ld-linux-*.so.*)
 
-COMPAT=$(dirname "$0")/../../compat
 NEW=$HUFFLERAFT
 DAEMON_0_6=$RELEASES/0.6.0/build/fs/huffleraft
 
@@ -72,6 +72,13 @@ write_until_newer_boundary() {
 	return 1
 }
 
+# clone FROM TO: copies a data directory. Its tables never change, and a second
+# copy of them can fill the tmpfs, so they are hard links.
+clone() {
+	cp -al "$1" "$2" && (cd "$1" &&
+		find . -type f ! -name '*.sst' -exec cp -a --remove-destination --parents -t "$2" {} +)
+}
+
 start_with() {
 	HUFFLERAFT=$1
 	launch_node 1 && node_serves 1
@@ -80,11 +87,11 @@ start_with() {
 # The new manifest lacks the table if a compaction has replaced it.
 start_with_newer_boundary() {
 	for _ in 1 2 3 4 5; do
-		rm -r "$WORK/d1" && cp -a "$WORK/original" "$WORK/d1" && start_with "$NEW" || return 1
+		rm -r "$WORK/d1" && clone "$WORK/original" "$WORK/d1" && start_with "$NEW" || return 1
 		! has_newer_boundary || return 0
 		stop_node_of 1 && rm -r "$WORK/d1" && mv "$WORK/original" "$WORK/d1" &&
 			start_with "$DAEMON_0_6" && write_until_newer_boundary && stop_node_of 1 &&
-			cp -a "$WORK/d1" "$WORK/original" || return 1
+			clone "$WORK/d1" "$WORK/original" || return 1
 	done
 	return 1
 }
@@ -108,12 +115,13 @@ check "it has RocksDB 9.10" has_version 1 9.10
 check "it compacts its log" write_until_compacted 1
 check "it writes a table boundary that 7.8 rejects" write_until_newer_boundary
 check "n1 stops" stop_node_of 1
-cp -a "$WORK/d1" "$WORK/original"
+clone "$WORK/d1" "$WORK/original"
+fingerprint "$WORK/d1" >"$WORK/before"
 for command in verify check; do
 	check "7.8 can $command its data directory" \
 		limit "$HUFFCTL" "$command" --data-dir "$WORK/d1"
 done
-check "that modifies nothing" diff -r "$WORK/d1" "$WORK/original"
+check "that modifies nothing" is_unchanged "$WORK/d1" "$WORK/before"
 OLDER=1
 check "it starts with 7.8" start_with "$NEW"
 check "it has the files" has_large_files 1

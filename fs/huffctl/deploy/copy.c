@@ -207,8 +207,16 @@ static void examine(void *copy)
 			ERR_EXIT_FAILURE,
 			"it is deployed here with other arguments, and stays so; to replace those, run huffctl deploy remove on it first");
 	}
-	if (is_same && chdir(d.work) == 0 &&
-	    is_set_up(&d, tail + strspn(tail, "/"))) {
+	if (!is_same || chdir(d.work) != 0) {
+		return;
+	}
+	tail += strspn(tail, "/");
+	/* Until it ends, an attempt looks like one that has failed. */
+	if (!is_set_up(&d, tail)) {
+		place_enter(&d);
+		place_lock(&d, LOCK_ATTEMPT);
+	}
+	if (is_set_up(&d, tail)) {
 		c->state = COPY_DONE;
 	}
 }

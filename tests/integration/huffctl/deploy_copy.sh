@@ -198,8 +198,24 @@ failed_reload() {
 	check "the edit is then deployed" holds "$LOCAL/app/config" fatal
 }
 
+# copy_during_edit TEXT STATUS OUTPUT: repeats the copy while the reload for that text runs.
+copy_during_edit() {
+	must "the source is edited" in_shell sh 'echo "$2" >"$1"' "$M1/app/config" "$1"
+	background once "$HUFFCTL" deploy run --once "$M2/app" "$LOCAL/app" --reload "touch $WORK/$1; sleep 2; ! grep fatal config"
+	must "its reload has begun" poll test -e "$WORK/$1"
+	check "a copy during the reload of a $1 edit says: $3" exits_with "$2" "$3" copy one
+}
+
+running_reload() {
+	must "a deployment is copied" eval 'add_from_one app --reload "! grep fatal config" && new_machine && copy --yes one'
+	copy_during_edit good 0 "already deployed"
+	must "the edit is deployed" exits once 0
+	copy_during_edit fatal 2 "This will run"
+	must "the edit is taken back" exits once 1
+}
+
 must "two nodes start" eval 'init_node 1 && name_node 1 one && join_node 2 && name_node 2 two'
-[ $# != 0 ] || set -- arguments choices trust checks secrets itself failed_reload former
+[ $# != 0 ] || set -- arguments choices trust checks secrets itself failed_reload running_reload former
 for name; do
 	"$name"
 	must "the scenario leaves nothing" eval 'new_machine && limit rm -rf "$REPORTS"'
